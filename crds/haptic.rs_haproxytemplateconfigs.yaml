@@ -789,31 +789,52 @@ spec:
                         type: string
                       type: array
                     exceptions:
-                      description: The objects that may violate a rule for a time.
+                      description: The violations that are accepted. `haptic exceptions` prints the existing ones.
                       items:
-                        description: The permission for one object to violate one rule.
+                        description: |-
+                          An accepted violation. It covers the violations that have all of its fields, and needs `object`, `host`, `section`
+                          or `message`.
                         properties:
+                          host:
+                            description: The host of a route as the route has it, or `*` for a route without one.
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          match:
+                            description: The type, the path and the conditions of a route's match, such as `prefix /admin`.
+                            nullable: true
+                            pattern: ^(exact|prefix|begin|regex|any)( .*)?$
+                            type: string
+                          message:
+                            description: The validator's whole message.
+                            minLength: 1
+                            nullable: true
+                            type: string
                           object:
                             description: The object, such as `Ingress/shop/legacy`.
+                            nullable: true
                             pattern: ^[A-Z][A-Za-z0-9]*/[a-z0-9-]*/[^/ ]+$
                             type: string
                           reason:
                             description: Why the exception exists.
                             minLength: 1
+                            nullable: true
                             type: string
                           rule:
                             description: The name of the rule.
                             minLength: 1
+                            nullable: true
+                            type: string
+                          section:
+                            description: A section of haproxy.cfg, such as `backend legacy`.
+                            minLength: 1
+                            nullable: true
                             type: string
                           until:
-                            description: Its last day in UTC, such as `2027-03-01`.
+                            description: 'Its last day in UTC, such as `2027-03-01`. Default: it does not end.'
+                            nullable: true
                             pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}$
                             type: string
-                        required:
-                        - object
-                        - reason
-                        - rule
-                        - until
                         type: object
                       type: array
                     files:
@@ -830,7 +851,7 @@ spec:
                     mode:
                       description: |-
                         What the plugin's errors and failures do. `Enforce` blocks the output, and `Audit` reports them as warnings.
-                        `DenyNew` tolerates the violations that existed when the validator was added or changed. Default: Enforce.
+                        Default: Enforce.
                       enum:
                       - Enforce
                       - Audit

@@ -70,6 +70,9 @@ pub struct Route<'a> {
     /// A name or a wildcard. Empty for any host.
     #[serde(borrow, default)]
     pub host: Cow<'a, str>,
+    /// The namespace that owns the host, if the route is a guest there. Empty otherwise.
+    #[serde(borrow, default, rename = "hostNamespace")]
+    pub host_namespace: Cow<'a, str>,
     /// The kind of traffic.
     #[serde(default)]
     pub protocol: Protocol,

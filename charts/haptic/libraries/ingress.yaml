@@ -67,6 +67,7 @@ spec:
     server_weight: 100
     unenforced_access_control: close
     untrusted_tenants: null
+    host_owners: {}
     shared_hosts: {}
     retry_safe_requests: true
     use_app_protocol: true
@@ -97,14 +98,36 @@ spec:
       description: Unless it is `false`, each host of an Ingress belongs to one namespace, and tenants' URLs stay out of private networks. `true` also gives each host of a Gateway to one namespace, and rejects tenants' raw HAProxy text.
       type: boolean
       nullable: true
+    host_owners:
+      description: The owner and the guests of hosts, by host or by a pattern with one `*` in its first label. A namespace may end with `*`.
+      type: object
+      additionalProperties:
+        type: object
+        properties:
+          owner:
+            description: The namespace that owns the host. The most specific key counts.
+            type: string
+            pattern: ^([a-z0-9-]*[*]|[a-z0-9-]+)$
+          guests:
+            description: The namespaces that may use the whole host too.
+            type: array
+            items:
+              type: string
+              pattern: ^([a-z0-9-]*[*]|[a-z0-9-]+)$
+          paths:
+            description: The namespace that may have a path on the host, by that path.
+            type: object
+            additionalProperties:
+              type: string
+              pattern: ^([a-z0-9-]*[*]|[a-z0-9-]+)$
     shared_hosts:
-      description: The namespaces that may use a host besides its owner, by host or wildcard. The key `*` is for rules without a host, and the item `*` for all namespaces.
+      description: The namespaces that may use a host besides its owner, by host or wildcard. The key `*` is for rules without a host. A namespace may end with `*`.
       type: object
       additionalProperties:
         type: array
         items:
           type: string
-          pattern: ^([*]|[a-z0-9-]+)$
+          pattern: ^([a-z0-9-]*[*]|[a-z0-9-]+)$
     retry_safe_requests:
       description: Repeats a GET, HEAD or OPTIONS request if the backend closes the connection without a response.
       type: boolean
@@ -304,6 +327,10 @@ spec:
       template: '{{ translate("haptic:_route-policy-targets", none) }}'
     _route-policy:
       template: '{{ on_failure(render="_route-policy-targets") }}{{ translate("haptic:_route-policy", item) }}'
+    units/44-haptic-host-declarations:
+      template: '{{ translate("haptic:units/44-haptic-host-declarations", none) }}'
+    _ingress-host-declarations:
+      template: '{{ translate("haptic:_ingress-host-declarations", item) }}'
     units/46-ingress-host-owners:
       template: '{{ translate("haptic:units/46-ingress-host-owners", none) }}'
     _ingress-host-claims:

@@ -56,7 +56,7 @@
       cause: >-
         Another namespace has the host, or an older object has the same route, port or map key. It also reports objects that cannot be combined, such
         as a canary or a path pattern whose access control differs from that of the main route, or a pattern that lacks the limits of its prefix.
-      fix: Change or remove one of the two objects, or give both the same access control.
+      fix: Change or remove one of the two objects, give both the same access control, or declare the host's owner in `host_owners`.
     TemplateFailed:
       cause: >-
         A template failed, for example on an undefined name. Only its object is [skipped](../operations/validation.md#isolation). If the error belongs to no

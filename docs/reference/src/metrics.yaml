@@ -56,7 +56,7 @@
       type: gauge
       labels: [rule, namespace, outcome]
       help: Violations of validators' rules in the latest render, by rule, namespace and outcome.
-      note: The outcome is `skipped`, `tolerated` or `audited`.
+      note: The outcome is `skipped` or `audited`, or `tolerated` while an upgrade from 0.6.0 lacks its exceptions.
     - name: haptic_rejected_watched_inputs
       type: gauge
       help: Objects that are fully or partly excluded from the latest render.

@@ -12,10 +12,10 @@ use haptic_plugin_tools::PluginCommand;
 
 use crate::{
     agent::AgentOptions, crds::CrdsOptions, demo_secret::DemoSecret, diff::DiffOptions, docs::DocsOptions,
-    doctor::DoctorOptions, echo::EchoBackend, explain::ExplainOptions, init::InitOptions, library::LibraryCommand,
-    preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions, render::RenderOptions,
-    request_host::RequestHostOptions, request_test::SandboxCommand, run::RunOptions, show::ShowOptions,
-    validate::ValidateOptions, webhook_configuration::WebhookConfigurationOptions,
+    doctor::DoctorOptions, echo::EchoBackend, exceptions::ExceptionsOptions, explain::ExplainOptions,
+    init::InitOptions, library::LibraryCommand, preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions,
+    render::RenderOptions, request_host::RequestHostOptions, request_test::SandboxCommand, run::RunOptions,
+    show::ShowOptions, validate::ValidateOptions, webhook_configuration::WebhookConfigurationOptions,
 };
 
 /// Renders HAProxy configuration from Kubernetes resources, validates it, and deploys it without a reload whenever
@@ -41,6 +41,8 @@ pub(crate) enum Command {
     Render(RenderOptions),
     /// Show whether a change causes a reload, with the reasons and runtime commands
     Diff(DiffOptions),
+    /// Print the existing violations of the rules as exceptions, to add to the configuration
+    Exceptions(ExceptionsOptions),
     /// Show which object and template produced a configuration line, or how a request is routed
     Explain(ExplainOptions),
     /// Run a `show` command of the running HAProxy, such as `show stat` or `show table`

@@ -16,6 +16,9 @@ use haptic_haproxy::{
 };
 use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
 use haptic_pipeline::redact::{redact_json, redacted};
+use haptic_render::LastGood;
+
+use crate::stored_state;
 
 #[derive(Args, Debug)]
 pub(crate) struct DiffOptions {
@@ -64,13 +67,26 @@ impl DiffOptions {
             Some(known) => known,
             None => self.haproxy.find()?.minor,
         };
-        let next = self.manifests.render(haproxy)?;
+
+        // As in a controller, the new manifests are newcomers to the hosts that the earlier ones have.
+        let mut decisions = match &self.state {
+            Some(state) => stored_state::from_directory(state)?,
+            None => LastGood::default(),
+        };
         let running = match running {
             Some(running) => Ok(running),
             None => Manifests::new(self.from.clone())
-                .render(haproxy)?
-                .map(|rendered| loaded(&rendered)),
+                .render_with(haproxy, |_| {})?
+                .map(|(rendered, prepared)| {
+                    decisions = prepared.decisions;
+                    loaded(&rendered)
+                }),
         };
+        let next = self
+            .manifests
+            .render_with(haproxy, |loaded| loaded.decisions = decisions)?;
+        let next = next.map(|(rendered, _)| rendered);
+
         let (next, running) = match (next, running) {
             (Ok(next), Ok(running)) => (next, running),
             (next, running) => {

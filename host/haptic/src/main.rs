@@ -12,6 +12,7 @@ mod docs;
 mod doctor;
 mod echo;
 mod embedded;
+mod exceptions;
 mod explain;
 mod gitignore;
 mod init;
@@ -26,6 +27,7 @@ mod request_host;
 mod request_test;
 mod run;
 mod show;
+mod stored_state;
 mod validate;
 mod webhook_configuration;
 
@@ -54,7 +56,10 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {
-    if matches!(command, Command::Run(_) | Command::Agent(_) | Command::Preflight(_)) {
+    if matches!(
+        command,
+        Command::Run(_) | Command::Agent(_) | Command::Preflight(_) | Command::Exceptions(_)
+    ) {
         descriptors::raise_soft_limit();
     }
 
@@ -84,6 +89,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Show(options) => blocking(options.run()),
         Command::Explain(options) => options.run(),
         Command::Preflight(options) => options.run(),
+        Command::Exceptions(options) => options.run(),
         Command::Migrate(options) => options.run(),
         Command::Crds(options) => options.run(),
         Command::Rbac(options) => options.run(),

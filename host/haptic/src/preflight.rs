@@ -1,13 +1,13 @@
 //! `haptic preflight`.
 
 mod installed;
-mod live;
+pub(crate) mod live;
 
-use std::{collections::BTreeSet, fmt, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, path::PathBuf, process::ExitCode, time::Duration};
 
-use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use haptic_command::{
+    exceptions,
     failure::{self, NegativeResult},
     ignored_class,
     input::{self, ConfigManifests},
@@ -21,6 +21,7 @@ use haptic_pipeline::{
     execute::Output,
     load_gate,
 };
+use haptic_render::LastGood;
 use haptic_store::Scan;
 use serde::Serialize;
 
@@ -44,7 +45,8 @@ const VERIFIED_SERVER: &str = "VerifiedServer";
 /// HAProxy pod whose image tag names a version that is too old for the libraries is an error.
 ///
 /// The output lists the `https` URLs and ExternalNames whose certificates the system's CAs must verify. It also has the
-/// settings that shared hosts and private destinations need. An upgrade without them is an error.
+/// settings that shared hosts and private destinations need, and the exceptions for violated rules. An upgrade
+/// without them is an error.
 ///
 /// To use a dump instead, run `kubectl get ingresses,services,endpointslices,secrets -A -o yaml > DIR/all.yaml` and
 /// pass `--resources DIR`. Before an upgrade, also dump `haproxytemplateconfigs` and `pods`.
@@ -90,6 +92,8 @@ struct Report<'a> {
     /// The settings that keep the requests which isolation would take from routes.
     #[serde(rename = "missingValues")]
     missing_values: Option<serde_json::Value>,
+    /// The values with an exception for each violation that the installation does not skip.
+    exceptions: Option<serde_json::Value>,
     findings: &'a [Finding],
 }
 
@@ -116,7 +120,6 @@ impl PreflightOptions {
             settings.insert(PREFLIGHT_SETTING.to_owned(), true.into());
         }
         missing_values::request(&mut candidate);
-        let config = Arc::clone(objects.configs.first().context("no HAProxyTemplateConfig found")?);
 
         let (binary, checkers) = self.haproxy.checkers()?;
         load_gate::check_haproxy(&candidate, binary.minor, &checkers)
@@ -131,16 +134,13 @@ impl PreflightOptions {
             objects,
             candidate,
             findings: offline::merged(warnings, findings),
+            decisions: LastGood::default(),
         };
         let prepared = loaded.prepare(&offline::plugin_loader()?);
         let mut prepared =
             prepared.map_err(|errors| NegativeResult::from(offline::merged(loaded.findings.clone(), errors)))?;
 
-        let upgrade = Upgrade {
-            config: &config,
-            pod_labels: &loaded.candidate.cluster.pod_labels,
-            min_haproxy: loaded.candidate.min_haproxy(),
-        };
+        let upgrade = Upgrade::new(&loaded.candidate);
         let inventory = if let Some(kubeconfig) = self.kubeconfig {
             let _progress = output::progress("reading the cluster's objects");
             let live = ClusterReader {
@@ -148,7 +148,7 @@ impl PreflightOptions {
                 context: self.context,
                 timeout: Duration::from_secs(self.patience),
             };
-            live.read(&prepared.resources, &mut prepared.store, &upgrade)?
+            live.read(&mut prepared, &loaded.candidate)?
         } else {
             Inventory {
                 lines: prepared
@@ -177,6 +177,16 @@ impl PreflightOptions {
             findings.push(Finding::error(FindingCode::ConfigInvalid, message).hint(hint));
         }
 
+        let mut exceptions = None;
+        if findings
+            .iter()
+            .any(|finding| finding.code == FindingCode::RefusedByValidator)
+        {
+            // The errors of a render that fails are among the findings.
+            let violations = prepared.violations(binary.minor).unwrap_or_default();
+            exceptions = exceptions::values(&loaded.candidate, &violations);
+        }
+
         let valid = size.is_some() && !failure::has_errors(&findings);
         let report = Report {
             valid,
@@ -187,6 +197,7 @@ impl PreflightOptions {
             output: size,
             verified,
             missing_values,
+            exceptions,
             findings: &findings,
         };
         self.output.print(&report, || report.to_string())?;
@@ -256,6 +267,10 @@ impl fmt::Display for Report<'_> {
             )?;
             let values = serde_json::json!({ "config": { "extraContext": settings } });
             write!(f, "{}", haptic_api::yaml::write(&values).map_err(|_| fmt::Error)?)?;
+        }
+        if let Some(values) = &self.exceptions {
+            writeln!(f, "these values accept the existing violations of the rules:")?;
+            write!(f, "{}", haptic_api::yaml::write(values).map_err(|_| fmt::Error)?)?;
         }
         let Some(OutputSize {
             backends,

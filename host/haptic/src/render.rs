@@ -13,10 +13,9 @@ use clap::Args;
 use haptic_command::{
     builtin,
     failure::NegativeResult,
-    offline::{self, HaproxyChoice, Manifests, Prepared},
+    offline::{self, HaproxyChoice, Loaded, Manifests, Prepared},
     output::OutputOption,
 };
-use haptic_config::Candidate;
 use haptic_haproxy::engine;
 use haptic_model::{FileKind, Rendered};
 use haptic_pipeline::{
@@ -62,7 +61,8 @@ impl RenderOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let binary = self.haproxy.find()?;
         let minor = binary.minor;
-        let adjust = |candidate: &mut Candidate| {
+        let adjust = |loaded: &mut Loaded| {
+            let candidate = &mut loaded.candidate;
             candidate.templates.write_access.installation.standalone = !self.cluster;
             if self.routes {
                 candidate.templates.extra_context[haptic_model::LISTS_ROUTES_SETTING] = true.into();

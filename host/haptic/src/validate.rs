@@ -147,13 +147,6 @@ impl ValidateOptions {
         let mut findings = match strict {
             Ok(output) => {
                 let mut findings = output.findings_with_rejections();
-                // Without the state of a controller, every violation is new.
-                for finding in findings
-                    .iter_mut()
-                    .filter(|finding| finding.has_detail(haptic_model::detail::TOLERATED))
-                {
-                    finding.severity = haptic_model::Severity::Error;
-                }
                 let objects = loaded.objects_for(&prepared);
                 let settings = &loaded.candidate.templates.extra_context;
                 findings.extend(ignored::foreign_policies(&objects, &output.rendered, settings));

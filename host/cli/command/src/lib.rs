@@ -2,6 +2,7 @@
 
 pub mod builtin;
 pub mod diagnostics;
+pub mod exceptions;
 pub mod failure;
 pub mod foreign_policies;
 pub mod gateway_api;

@@ -28,11 +28,12 @@ use haptic_pipeline::{
     content_review::ContentReview,
     execute::Pipeline,
     quarantine::Exclusions,
+    rules::Violation,
 };
 use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
 use haptic_plugin_host::PluginSet;
 use haptic_plugin_loader::PluginLoader;
-use haptic_render::{Memo, Renderer};
+use haptic_render::{LastGood, Memo, Renderer};
 use haptic_store::{RawChange, RawObject, Store, WatchedResource};
 
 pub use crate::diagnostics::print as print_findings;
@@ -68,6 +69,8 @@ pub struct Loaded {
     pub candidate: Candidate,
     /// Findings from reading the files.
     pub findings: Vec<Finding>,
+    /// The owners of hosts from an earlier render, against which the objects are newcomers.
+    pub decisions: LastGood,
 }
 
 /// Compiled templates, loaded plugins and a populated store.
@@ -78,6 +81,8 @@ pub struct Prepared {
     pub store: Store,
     /// The findings of the plugins.
     pub warnings: Vec<Finding>,
+    /// The decisions from which the next render starts. [`Loaded::render`] replaces them with its own.
+    pub decisions: LastGood,
     check_budget: ConfigCheckBudget,
     http_sources: Arc<HttpSources>,
 }
@@ -119,6 +124,7 @@ impl Manifests {
                     objects: [scan.changes, stand_ins].concat(),
                     candidate,
                     findings,
+                    decisions: LastGood::default(),
                 })
             }
             Err(errors) => Err(merged(findings, errors)),
@@ -133,15 +139,15 @@ impl Manifests {
         Ok(self.render_with(haproxy, |_| {})?.map(|(rendered, _)| rendered))
     }
 
-    /// Renders like [`Self::render`], after `adjust` has changed the configuration.
+    /// Renders like [`Self::render`], after `adjust` has changed the input.
     pub fn render_with(
         &self,
         haproxy: MinorVersion,
-        adjust: impl FnOnce(&mut Candidate),
+        adjust: impl FnOnce(&mut Loaded),
     ) -> anyhow::Result<Result<(Rendered, Prepared), Vec<Finding>>> {
         let rendered = match self.load()? {
             Ok(mut loaded) => {
-                adjust(&mut loaded.candidate);
+                adjust(&mut loaded);
                 loaded.render(haproxy)?.map(|(rendered, prepared)| {
                     let ignored = ignored_class::findings(&prepared.renderer, &prepared.store.snapshot(), &rendered);
                     let ignored = prepared.store.locate(ignored);
@@ -200,6 +206,7 @@ impl Loaded {
             resources,
             store,
             warnings,
+            decisions: self.decisions.clone(),
             check_budget,
             http_sources,
         })
@@ -239,6 +246,7 @@ impl Loaded {
                 .pipeline()
                 .execute(&snapshot, haproxy, Exclusions::default(), &mut memo, now());
             let output = output.map_err(|error| self.complete_findings(&prepared, error.findings))?;
+            prepared.decisions = output.last_good.only_decisions();
             let rendered = Rendered {
                 findings: self.complete_findings(&prepared, output.findings),
                 ..output.rendered
@@ -274,11 +282,22 @@ impl Prepared {
         Pipeline::new(Arc::clone(&self.renderer), self.plugins.clone(), self.check_budget)
     }
 
+    /// Returns the violations that need an exception.
+    pub fn violations(&mut self, haproxy: MinorVersion) -> Result<Vec<Violation>, Vec<Finding>> {
+        let mut memo = self.fetch_urls(haproxy, None);
+        *memo.rollback_record() = self.decisions.rollback.clone();
+        let snapshot = self.store.snapshot();
+        let violations = self.pipeline().violations(&snapshot, haproxy, &mut memo, now());
+        violations.map_err(|error| error.findings)
+    }
+
     /// Fetches and validates the URLs that the templates read. Returns the memo for the render that follows.
     pub fn fetch_urls(&mut self, haproxy: MinorVersion, checker: Option<&dyn ConfigCheck>) -> Memo {
         let pipeline = &self.pipeline();
         let cancelled = &Cancellation::default();
-        let mut memo = Memo::default();
+        let mut memo = Memo::restore(self.decisions.clone());
+        // What release 0.6 has tolerated needs an exception now.
+        memo.rollback_record().has_tolerances = false;
         let review = ContentReview {
             pipeline,
             sources: &self.http_sources,

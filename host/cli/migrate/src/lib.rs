@@ -56,6 +56,9 @@ use self::{
 /// ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and then
 /// `haptic migrate all.yaml`. Only the Ingresses are required. For Gateway API, add the Gateways, routes and policies.
 ///
+/// If the dump has a `values.haptic.yaml` or a configuration with route rules, the values have the exceptions for the
+/// routes that violate them.
+///
 /// Exit codes: 0 = everything works or differs as reported, 1 = something is unsupported, closed or could not be
 /// checked, 2 = the command could not run.
 #[derive(Args, Debug)]

@@ -1,7 +1,7 @@
 //! Derives the configuration that replaces the current controllers, renders it, and builds the report.
 
 use haptic_model::Finding;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     analysis::Analysis,
@@ -69,8 +69,9 @@ impl Migration<'_> {
             mut settings,
             mut findings,
             mut notes,
-            ..
+            preview,
         } = self.derive_config()?;
+        let exceptions = self.exceptions(&preview, &settings, &mut notes)?;
         let Self {
             input,
             mut controller,
@@ -85,7 +86,10 @@ impl Migration<'_> {
 
         let (reports, mut findings) = IngressReport::all(&selection, findings, &mut analysis, &vocabularies);
         findings.extend(input.findings.iter().cloned());
-        let values = settings.chart_values(&vocabularies, class_values);
+        let mut values = settings.chart_values(&vocabularies, class_values);
+        if let Some(route_rules) = exceptions {
+            values["routeRules"] = route_rules;
+        }
         haproxy_settings.describe(&mut controller);
         Ok(MigrationReport::new(
             controller,
@@ -96,6 +100,46 @@ impl Migration<'_> {
             notes,
             values,
         ))
+    }
+
+    /// Returns `routeRules` with the exceptions that the Ingresses need, if the input has a configuration with validators.
+    fn exceptions(
+        &self,
+        preview: &PreviewRenderer,
+        settings: &GlobalSettings,
+        notes: &mut Vec<String>,
+    ) -> anyhow::Result<Option<Value>> {
+        if self.input.configuration.configs.is_empty() {
+            return Ok(None);
+        }
+        let existing = match self.input.configuration.candidate() {
+            Ok(existing) if existing.validators.iter().all(|validator| validator.routes.is_none()) => return Ok(None),
+            Ok(existing) => existing,
+            Err(errors) => {
+                let errors = haptic_util::join(&errors, "; ");
+                notes.push(format!(
+                    "The rules of haptic's configuration were not checked: {errors}"
+                ));
+                return Ok(None);
+            }
+        };
+
+        let ingresses = self.selection.ingresses.iter().map(|ingress| &ingress.object);
+        let objects: Vec<_> = ingresses.chain(&self.input.namespaces).cloned().collect();
+        let Some(values) = preview.exceptions(&settings.context(), existing, &objects)? else {
+            return Ok(None);
+        };
+
+        if let Some(validators) = values.get("validators") {
+            notes.push(format!(
+                "The Ingresses need these exceptions in `validators`: {validators}"
+            ));
+        }
+        let route_rules = values.get("routeRules").cloned();
+        if route_rules.is_some() {
+            notes.push("routeRules.exceptions accepts the routes that violate a rule; review them".to_owned());
+        }
+        Ok(route_rules)
     }
 
     pub(crate) fn derive_config(&mut self) -> anyhow::Result<ReplacementConfig> {

@@ -5,16 +5,16 @@ use std::{collections::BTreeMap, mem, sync::Arc};
 use anyhow::anyhow;
 use haptic_api::FailurePolicy;
 use haptic_command::{
-    missing_values,
+    exceptions, missing_values,
     offline::{self, Loaded, Prepared},
     output,
 };
-use haptic_config::{Candidate, ConfigObjects};
+use haptic_config::{Candidate, ConfigObjects, NamedPlugin};
 use haptic_haproxy::version::DYNAMIC_BACKENDS;
-use haptic_model::{Digest, Finding, Rendered};
+use haptic_model::{Digest, Finding, LISTS_ROUTES_SETTING, Rendered};
 use haptic_pipeline::quarantine::Exclusions;
 use haptic_plugin_loader::PluginLoader;
-use haptic_render::{Memo, UnitFailure};
+use haptic_render::{LastGood, Memo, UnitFailure};
 use haptic_store::{RawChange, RawKey, RawObject};
 use haptic_util::json::items;
 use serde_json::{Value, json};
@@ -146,6 +146,41 @@ impl PreviewRenderer {
         self.render_candidate(candidate, objects)
     }
 
+    /// Returns the values with the exceptions that the objects need under the validators of an existing configuration.
+    pub(crate) fn exceptions(
+        &self,
+        context: &Value,
+        existing: Candidate,
+        objects: &[Arc<RawObject>],
+    ) -> anyhow::Result<Option<Value>> {
+        let mut candidate = self.with_context(context).candidate().map_err(failed)?;
+        let validates = |named: &NamedPlugin| existing.validators.iter().any(|entry| *entry.plugin == *named.raw.name);
+        candidate.plugins.retain(|named| !validates(named));
+        candidate
+            .plugins
+            .extend(existing.plugins.iter().filter(|named| validates(named)).cloned());
+        candidate
+            .watched
+            .extend(existing.watched.into_iter().filter(|(name, _)| name == "namespaces"));
+        candidate.attached = existing.attached;
+        candidate.validators = existing.validators;
+        candidate.templates.extra_context[LISTS_ROUTES_SETTING] = true.into();
+
+        let given = self.objects.iter().chain(&self.policies).chain(objects).cloned();
+        let loaded = Loaded {
+            objects: given
+                .chain(self.placeholders.objects())
+                .map(RawChange::Upsert)
+                .collect(),
+            candidate,
+            findings: Vec::new(),
+            decisions: LastGood::default(),
+        };
+        let mut prepared = loaded.prepare(&self.loader).map_err(failed)?;
+        let violations = prepared.violations(DYNAMIC_BACKENDS).map_err(failed)?;
+        Ok(exceptions::values(&loaded.candidate, &violations))
+    }
+
     /// Also writes the outline of each Ingress into a file.
     pub(crate) fn render_with_outlines(
         &mut self,
@@ -174,6 +209,7 @@ impl PreviewRenderer {
             objects: Vec::new(),
             candidate,
             findings: Vec::new(),
+            decisions: LastGood::default(),
         };
         let prepared = loaded.prepare(&self.loader).map_err(failed)?;
         self.execute(loaded, prepared, RenderCache::default(), objects)

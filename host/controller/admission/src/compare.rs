@@ -219,15 +219,12 @@ impl Admission {
         let renderer = &review.compiled.pipeline.renderer;
         let now = self.clock.now();
         let pipeline = &review.compiled.pipeline;
-        let validators = pipeline
-            .validators
-            .for_admission()
-            .unwrap_or_else(|| Arc::clone(&pipeline.validators));
+        let validators = &pipeline.validators;
         let call = |files: &FileSet| match phase {
             ValidatorPhase::Auxiliary => validators.validate_auxiliary(files, now),
             ValidatorPhase::Output => validators.validate_output(files, now),
         };
-        let mut tolerance = Tolerance::for_admission(validators.rules(), states.verdicts.clone(), now);
+        let mut tolerance = Tolerance::new(validators.rules(), states.verdicts.clone(), now);
         let validate = |rendered: &Rendered, snapshot, tolerance: &mut Tolerance| -> Result<_, EarlyExit> {
             let routes = match phase {
                 ValidatorPhase::Auxiliary => None,
@@ -239,8 +236,8 @@ impl Admission {
                 routes: routes.as_deref(),
             };
             let reports = match phase {
-                ValidatorPhase::Auxiliary => call(&output.files()),
-                ValidatorPhase::Output => pipeline.validate_output(output, &output.files(), tolerance, now),
+                ValidatorPhase::Auxiliary => pipeline.validate_auxiliary(output, &output.files(), tolerance),
+                ValidatorPhase::Output => pipeline.validate_output(output, &output.files(), tolerance),
             };
             Ok((validator_issues(&reports, output), routes, reports))
         };

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_model::{Finding, FindingCode, MinorVersion, ObjectRef, Rendered, Severity};
 use haptic_pipeline::compiled::CompiledConfig;
-use haptic_render::{Decisions, Inputs, Quarantined, RenderError};
+use haptic_render::{Inputs, Memo, Quarantined, RenderError, RollbackRecord};
 use haptic_store::{RawChange, Read, Snapshot};
 
 use crate::{Admission, Proposal};
@@ -14,7 +14,7 @@ pub(crate) struct States {
     pub(crate) before: Result<Rendered, RenderError>,
     pub(crate) after: Result<Rendered, RenderError>,
     /// The violations that the controller tolerates and rejects.
-    pub(crate) verdicts: Decisions,
+    pub(crate) verdicts: RollbackRecord,
     /// The objects with a route that the controller skips.
     rejected_objects: BTreeSet<ObjectRef>,
     /// The objects of the current and of the proposed state.
@@ -55,7 +55,8 @@ impl Admission {
         let mut memo = self.memo.lock();
         // The copy shares the outputs of all units with the reconciliations.
         let memo = memo.get_or_insert_with(|| review.compiled.memo.lock().clone());
-        let mut render = |snapshot: Arc<Snapshot>| {
+        memo.set_time(self.clock.now());
+        let render = |snapshot: Arc<Snapshot>, memo: &mut Memo| {
             let inputs = Inputs {
                 snapshot,
                 quarantined: quarantined.clone(),
@@ -64,14 +65,14 @@ impl Admission {
             renderer.render(&inputs, memo)
         };
         let snapshots = [Arc::clone(&before), Arc::clone(&after)];
-        let before = render(before);
-        let after = render(after);
+        let before = render(before, memo);
+        let after = memo.tentatively(|memo| render(after, memo));
         // A review never fetches, because the write may be denied or be a dry run.
         drop(memo.take_missing_http());
         let mut states = States {
             before,
             after,
-            verdicts: memo.verdicts().clone(),
+            verdicts: memo.rollback_record().clone(),
             rejected_objects: quarantined.remains.into_keys().collect(),
             snapshots,
             skipped,

@@ -1,6 +1,5 @@
 //! The Basic validator of the load gate: validations that need no compilation or execution.
 
-use haptic_api::RuleException;
 use haptic_model::{FilePath, Finding, FindingCode};
 
 use crate::Candidate;
@@ -58,23 +57,8 @@ pub(crate) fn check(candidate: &Candidate) -> Vec<Finding> {
             );
             report(message, "add it to plugins, or fix the name");
         }
-        for exception in &validator.exceptions {
-            let RuleException {
-                rule, object, until, ..
-            } = exception;
-            if exception.end().is_none() {
-                report(
-                    format!("the exception for {object} ends on {until}, which is no date"),
-                    "write YEAR-MONTH-DAY",
-                );
-            }
-            if !validator.rules.is_empty() && !validator.rules.contains_key(rule) {
-                report(
-                    format!("the exception for {object} names the unknown rule `{rule}`"),
-                    "correct the name",
-                );
-            }
-        }
     }
+
+    findings.extend(crate::exceptions::check(candidate));
     findings
 }

@@ -6,6 +6,7 @@ mod basic;
 mod bundled;
 mod check_budget;
 mod copies;
+mod exceptions;
 mod layers;
 mod locate;
 mod merge;
@@ -65,6 +66,8 @@ pub struct ConfigObjects {
 pub struct Candidate {
     /// The display name, such as `HAProxyTemplateConfig default/shop`.
     pub name: Arc<str>,
+    /// The `HAProxyTemplateConfig`.
+    pub object: Arc<RawObject>,
     pub templates: TemplateSet,
     pub watched: BTreeMap<String, WatchedResource>,
     pub ignore_fields: Vec<String>,

@@ -180,6 +180,7 @@ pub(crate) fn candidate(
     if !merged.findings.is_empty() {
         return Err(merged.findings);
     }
+    crate::exceptions::add_sources(&mut merged.sources, raw, &spec.validators);
     let address_lists = merged.watched.iter().filter_map(AddressList::from_watch).collect();
     if spec.validators.iter().any(|validator| validator.routes.is_some()) {
         merged
@@ -216,6 +217,7 @@ pub(crate) fn candidate(
     };
     Ok(Candidate {
         name: layer.name,
+        object: Arc::clone(raw),
         templates,
         watched: merged.watched,
         ignore_fields: spec.watched_resources_ignore_fields,

@@ -38,7 +38,6 @@ pub const INCLUDABLE_SNIPPETS: [&str; 7] = [
 const ALTERNATIVES: [(&[&str], &str); 15] = [
     (
         &[
-            "ingress-annotations",
             "ingress-backend",
             "ingress-policy",
             "ingress-protocol",

@@ -18,7 +18,7 @@ use haptic_plugin_fetch::{DataSlot, ModuleRequest};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
-    restore::{Restored, not_loaded, restore},
+    restore::{Restored, not_loaded, restore, restore_last_good},
     writer::RetainedConfigWriter,
 };
 
@@ -43,7 +43,7 @@ pub(crate) enum Section {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Index {
-    parts: BTreeMap<Section, Vec<Digest>>,
+    pub(crate) parts: BTreeMap<Section, Vec<Digest>>,
     /// The entries of [`Section::LastGood`] that have changed since it was written.
     outdated: BTreeSet<String>,
     /// The decisions that were made since then. A crash must not give a host to another namespace.

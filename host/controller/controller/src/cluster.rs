@@ -74,8 +74,10 @@ pub use config::{
     watch::ConfigName,
 };
 pub use discovery::{Discovery, DiscoveryError, DiscoveryMetrics, DiscoverySettings};
+pub use haptic_status::config_state::ConfigOwner;
 pub use leader::LeaderError;
 pub use rbac::{AccessNames, ControllerPermissions};
+pub use retained::stored_decisions;
 pub use webhook::{
     FailurePolicy, WebhookConfiguration, WebhookCopier, WebhookHandle, WebhookNames, WebhookServer,
     token_configuration_name,

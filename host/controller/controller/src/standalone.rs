@@ -60,6 +60,7 @@ use crate::standalone::{
 pub use epoch::EpochError;
 pub use feed::FeedError;
 pub use once::{OnceError, OnceReport as StandaloneReport};
+pub use retained::stored_decisions;
 
 /// The number of the only iteration, as reported by the health checks.
 const ITERATION: u64 = 1;
@@ -185,14 +186,12 @@ pub async fn run_standalone(
         rejected(errors, options.run)
     };
     let source = Directories::open(&options.dirs, options.state_dir.join("last-good-manifests"))?;
-    let directory = RetainedDirectory::open(&options.state_dir, gate.loader.modules().clone()).await;
-    // A single run must report on the manifests as they are.
-    let retained = (options.run == RunMode::Serve).then_some(&directory);
+    let directory = RetainedDirectory::open(&options.state_dir).await;
     let loading = FirstLoader {
         bus: &bus,
         gate: &gate,
         findings: &findings,
-        retained,
+        retained: &directory,
         stand_in_factory: options.stand_ins,
     }
     .wait(source, rejected);
@@ -207,10 +206,14 @@ pub async fn run_standalone(
     else {
         return stopped_early(options.run);
     };
+    // A single run must report on the manifests as they are, so it does not continue with the earlier configuration.
+    if options.run == RunMode::Once && !rejection.is_empty() {
+        return Err(StandaloneError::ConfigInvalid(rejection));
+    }
     tracing::info!(target: "haptic::config", "{} passed the load gate", compiled.name);
     supervisor.spawn(
         "RetainedConfig",
-        Writer::new(&bus, directory, start.active.subscribe()).run(),
+        Writer::new(&bus, directory, gate.loader.modules().clone(), start.active.subscribe()).run(),
     );
 
     // There is no leader election or discovery here, so the epoch and the pod are fixed.

@@ -4,6 +4,7 @@ mod causes;
 mod files;
 mod lint;
 mod sandbox;
+pub(crate) mod sections;
 pub mod traps;
 pub(crate) mod units;
 pub mod validators;

@@ -4,7 +4,7 @@ use std::{
     fmt,
     str::FromStr,
     sync::Arc,
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use haptic_model::traits::Now;
@@ -42,11 +42,17 @@ impl WallClock {
     }
 
     pub fn fixed(seconds: u64) -> Self {
-        Self::new(move || UNIX_EPOCH + std::time::Duration::from_secs(seconds))
+        Self::new(move || UNIX_EPOCH + Duration::from_secs(seconds))
     }
 
     pub fn now(&self) -> Now {
         Now((self.0)().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))
+    }
+
+    /// Returns when to wake up for a time of this clock. That is within an hour, because the clock may be set meanwhile.
+    pub fn instant_of(&self, time: Now) -> tokio::time::Instant {
+        let seconds = time.0.saturating_sub(self.now().0);
+        tokio::time::Instant::now() + Duration::from_secs(seconds.clamp(1, 3600))
     }
 
     /// Returns a function that reads this clock as a `SystemTime`.

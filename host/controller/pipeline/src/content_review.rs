@@ -204,7 +204,8 @@ impl ContentReview<'_> {
             haproxy: self.haproxy,
         };
         // A missing request may fail the render. Other errors are reported by the run that follows.
-        let _ = self.pipeline.renderer.render(&inputs, memo);
+        memo.set_time(self.now);
+        let _ = memo.tentatively(|memo| self.pipeline.renderer.render(&inputs, memo));
         let mut missing = memo.take_missing_http();
         missing.retain(|request| snapshot.http().get(request.key()).is_none());
         missing

@@ -9,7 +9,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use haptic_config::ConfigCheckBudget;
 use haptic_model::{
-    FileSet, Finding, FindingCode, MinorVersion, Rendered,
+    FileSet, Finding, FindingCode, MinorVersion, Rendered, Severity,
     traits::{Enforcement, Now, OutputValidators, PluginReport},
 };
 use haptic_render::{Inputs, LastGood, Memo, Quarantined, Renderer};
@@ -27,7 +27,7 @@ use crate::{
     config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult},
     quarantine::{Exclusions, RejectedUnit},
     routes::{self, RouteFile, RouteLine},
-    rules::{self, RouteRounds, RouteValidation, Tolerance},
+    rules::{RouteRounds, RouteValidation, Tolerance, Violation},
 };
 
 /// The output of the pipeline.
@@ -39,6 +39,8 @@ pub struct Output {
     /// The content that this run excluded because a validator or, on the strict path, HAProxy rejected it.
     pub rejected: Vec<RejectedUnit>,
     pub last_good: LastGood,
+    /// When the same objects give another output, because an exception or the reservation of a host ends.
+    pub next_change: Option<Now>,
     pub timing: PipelineTiming,
 }
 
@@ -186,12 +188,13 @@ impl Pipeline {
         let mut timing = PipelineTiming::default();
         let mut rejected = Vec::new();
         let mut suspects = Suspects::new(memo.suspects.clone());
-        let mut tolerance = Tolerance::new(self.validators.rules(), memo.verdicts().clone(), now);
+        memo.set_time(now);
+        let mut tolerance = Tolerance::new(self.validators.rules(), memo.rollback_record().clone(), now);
         let validation = self.routes.as_deref();
         let mut rounds = validation.map_or_default(|validation| RouteRounds::new(validation, memo));
         loop {
             let quarantined = rounds.excluded.added_to(exclusions.quarantined.clone());
-            let rendered = self.render(snapshot, haproxy, quarantined, memo, &mut timing)?;
+            let mut rendered = self.render(snapshot, haproxy, quarantined, memo, &mut timing)?;
 
             let started = Instant::now();
             let routes = self.route_list(&rendered, snapshot)?;
@@ -200,8 +203,7 @@ impl Pipeline {
                 renderer: &self.renderer,
                 routes: routes.as_deref(),
             };
-            let review =
-                |output: ValidatedOutput<'_>| self.validate_output(output, &output.files(), &mut tolerance, now);
+            let review = |output: ValidatedOutput<'_>| self.validate_output(output, &output.files(), &mut tolerance);
             let needs_render =
                 validation.is_some_and(|validation| rounds.update(validation, output, snapshot, memo, review));
             timing.external += started.elapsed();
@@ -212,7 +214,7 @@ impl Pipeline {
             let mut validate = || -> Result<_, Rejection> {
                 let mut run_validators = |phase, output, elapsed: &mut Duration| {
                     let started = Instant::now();
-                    let verdict = self.validate(phase, output, now, &mut suspects, &mut tolerance);
+                    let verdict = self.validate(phase, output, &exclusions, &mut suspects, &mut tolerance);
                     *elapsed += started.elapsed();
                     verdict
                 };
@@ -224,6 +226,9 @@ impl Pipeline {
             };
             match validate() {
                 Ok(mut findings) => {
+                    // As findings of the render, they leave the status when their cause does.
+                    rendered.findings.extend(tolerance.unused_exceptions());
+                    rendered.findings.sort();
                     findings.extend(tolerance.warnings());
                     findings.extend(rounds.excluded.simplify(&rendered.findings));
                     findings.extend(exclusions.findings);
@@ -233,12 +238,14 @@ impl Pipeline {
                     }
 
                     memo.suspects = suspects.found;
-                    *memo.verdicts() = tolerance.into_record();
+                    let next_change = tolerance.next_change().into_iter().chain(memo.next_change()).min();
+                    *memo.rollback_record() = tolerance.into_record();
                     return Ok(Output {
                         rendered,
                         findings: sorted(findings),
                         rejected,
                         last_good: memo.last_good(),
+                        next_change,
                         timing,
                     });
                 }
@@ -258,22 +265,73 @@ impl Pipeline {
         }
     }
 
-    /// Calls the rendered-output validators with the files of `output`, and marks the routes that have changed. The
-    /// reports keep only the errors that block, and `tolerance` gets the others.
+    /// Returns the violations that need an exception, in a render that skips nothing for a validator. `memo` has the stored
+    /// state of an installation, if any.
+    pub fn violations(
+        &self,
+        snapshot: &Arc<Snapshot>,
+        haproxy: MinorVersion,
+        memo: &mut Memo,
+        now: Now,
+    ) -> Result<Vec<Violation>, PipelineError> {
+        memo.set_time(now);
+        let mut timing = PipelineTiming::default();
+        let rendered = self.render(snapshot, haproxy, Quarantined::default(), memo, &mut timing)?;
+        let routes = self.route_list(&rendered, snapshot)?;
+        let output = ValidatedOutput {
+            rendered: &rendered,
+            renderer: &self.renderer,
+            routes: routes.as_deref(),
+        };
+
+        let without_routes = ValidatedOutput { routes: None, ..output };
+        let mut reports = self.validators.validate_auxiliary(&without_routes.files(), now);
+        reports.extend(self.validators.validate_output(&output.files(), now));
+
+        // A validator that has failed has not reported its violations.
+        let failed = reports.iter().filter(|report| report.failure.is_some());
+        let failures: Vec<_> = failed.filter_map(|report| output.findings(report).pop()).collect();
+        if failures.iter().any(|failure| failure.severity == Severity::Error) {
+            return Err(PipelineError {
+                phase: Phase::External,
+                findings: failures,
+            });
+        }
+
+        let tolerance = Tolerance::new(self.validators.rules(), memo.rollback_record().clone(), now);
+        let mut violations = tolerance.violations(&reports, output);
+        violations.sort();
+        violations.dedup();
+        Ok(violations)
+    }
+
+    /// Calls the auxiliary-file validators. The reports keep only the errors that block, and `tolerance` gets the others.
+    pub fn validate_auxiliary(
+        &self,
+        output: ValidatedOutput<'_>,
+        files: &FileSet,
+        tolerance: &mut Tolerance,
+    ) -> Vec<PluginReport> {
+        let mut reports = self.validators.validate_auxiliary(files, tolerance.now());
+        tolerance.apply_to_auxiliary(&mut reports, output);
+        reports
+    }
+
+    /// Calls the rendered-output validators in the same way, and marks the routes that have changed.
     pub fn validate_output(
         &self,
         output: ValidatedOutput<'_>,
         files: &FileSet,
         tolerance: &mut Tolerance,
-        now: Now,
     ) -> Vec<PluginReport> {
+        let now = tolerance.now();
         let call = |files: &FileSet| self.validators.validate_output(files, now);
         if let Some((validation, list)) = self.routes.as_ref().zip(output.routes) {
             return validation.changes.validate(list, output, files, tolerance, call);
         }
 
         let mut reports = call(files);
-        rules::apply_modes(&mut reports, output, tolerance);
+        tolerance.apply_to_output(&mut reports, output);
         reports
     }
 
@@ -365,21 +423,22 @@ impl Pipeline {
         &self,
         phase: Phase,
         output: ValidatedOutput<'_>,
-        now: Now,
+        exclusions: &Exclusions,
         suspects: &mut Suspects,
         tolerance: &mut Tolerance,
     ) -> Result<Vec<Finding>, Rejection> {
+        let now = tolerance.now();
         let call = |files: &FileSet| match phase {
             Phase::Auxiliary => self.validators.validate_auxiliary(files, now),
             _ => self.validators.validate_output(files, now),
         };
         let files = output.files();
         let reports = match phase {
-            Phase::Auxiliary => call(&files),
-            _ => self.validate_output(output, &files, tolerance, now),
+            Phase::Auxiliary => self.validate_auxiliary(output, &files, tolerance),
+            _ => self.validate_output(output, &files, tolerance),
         };
         output.verdict(&reports).map_err(|findings| {
-            let mut units = output.rejected(&reports);
+            let mut units = output.rejected(&reports, &exclusions.quarantined);
             if units.is_empty() {
                 units = causes_of_failure(&reports, &files, output, suspects, &call);
             }
@@ -397,10 +456,10 @@ impl Pipeline {
 impl Output {
     /// Returns the findings together with the reasons for all rejections, each once.
     pub fn findings_with_rejections(&self) -> Vec<Finding> {
-        // The findings already have the reason for each skipped route.
+        // The findings already have the reason for each skipped route and server.
         let is_reported = |rejected: &&RejectedUnit| {
             rejected.finding.code == FindingCode::RefusedByValidator
-                && routes::is_skipped(&rejected.finding, &self.findings)
+                && (rejected.is_server() || routes::is_skipped(&rejected.finding, &self.findings))
         };
         let reasons = self
             .rejected

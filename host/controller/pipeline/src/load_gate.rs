@@ -89,6 +89,8 @@ pub struct Inheritance {
     pub last_good: LastGood,
     /// The candidate was the active configuration there, so it drops no object.
     pub was_active: bool,
+    /// What release 0.6 has tolerated stays tolerated, because the candidate is the active configuration or there is none.
+    pub keeps_tolerances: bool,
     /// Warnings about the stored state that could not be taken over.
     pub losses: Vec<Finding>,
 }
@@ -127,6 +129,7 @@ impl ValidatedConfig {
         let Inheritance {
             last_good,
             was_active,
+            keeps_tolerances,
             losses,
         } = self.inheritance;
         let (fetched, mut memo) = match active {
@@ -136,6 +139,7 @@ impl ValidatedConfig {
             }
             None => (last_good.fetched.clone(), Memo::restore(last_good)),
         };
+        memo.rollback_record().has_tolerances &= was_active || keeps_tolerances;
         let review = ContentReview {
             pipeline: &pipeline,
             sources: &candidate.http_sources,
@@ -155,7 +159,7 @@ impl ValidatedConfig {
                 &mut memo,
                 &request.cancelled,
             )
-            .map_err(|error| located(error.findings))?;
+            .map_err(|error| located(suggest_exceptions(error.findings)))?;
         let lost_objects = served::check(
             RenderView {
                 output: &strict_output,
@@ -166,7 +170,7 @@ impl ValidatedConfig {
             request,
         );
         if !lost_objects.is_empty() && !was_active {
-            return Err(store.locate(located(lost_objects)));
+            return Err(store.locate(located(suggest_exceptions(lost_objects))));
         }
         let broken_handlers = broken_handlers(candidate, &self.plugins, &strict_output, active);
         if !broken_handlers.is_empty() && !was_active {
@@ -236,6 +240,18 @@ pub fn check_haproxy(
     Ok(())
 }
 
+/// Names the command that accepts the existing violations of a new rule.
+fn suggest_exceptions(mut findings: Vec<Finding>) -> Vec<Finding> {
+    const HINT: &str = "to accept the existing violations, add the output of `haptic exceptions`";
+    for finding in &mut findings {
+        if finding.code == FindingCode::RefusedByValidator && finding.severity == Severity::Error {
+            let own_hint = finding.hint.take();
+            finding.hint = Some(own_hint.map_or_else(|| HINT.to_owned(), |own| format!("{own}; {HINT}")));
+        }
+    }
+    findings
+}
+
 /// Returns the errors for request handlers that work in the active configuration and would fail in the candidate.
 fn broken_handlers(
     candidate: &Candidate,
@@ -272,11 +288,9 @@ impl ActiveState {
             quarantined: self.quarantined.clone(),
             haproxy: self.haproxy,
         };
-        self.compiled
-            .pipeline
-            .renderer
-            .render(&inputs, &mut self.compiled.memo.lock())
-            .ok()
+        let renderer = &self.compiled.pipeline.renderer;
+        let mut memo = self.compiled.memo.lock();
+        memo.tentatively(|memo| renderer.render(&inputs, memo)).ok()
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{Digest, FilePath, Finding, FindingCode, ObjectRef};
+use haptic_model::{CONFIG_PATH, Digest, FilePath, Finding, FindingCode, ObjectRef};
 use haptic_render::Quarantined;
 use haptic_store::Snapshot;
 use parking_lot::Mutex;
@@ -237,6 +237,11 @@ impl QuarantineEntry {
 // === impl RejectedUnit ===
 
 impl RejectedUnit {
+    /// Returns whether it excludes only a server of a backend.
+    pub(crate) fn is_server(&self) -> bool {
+        self.file.as_ref().is_some_and(|(path, _)| path.as_str() == CONFIG_PATH)
+    }
+
     /// Returns whether the rejection is new.
     pub fn add_to(&self, quarantined: &mut Quarantined) -> bool {
         let finding = self.finding.clone();

@@ -6,6 +6,7 @@
 mod declarations;
 mod exclusions;
 mod file;
+mod host_owners;
 mod input;
 mod line;
 mod listing;

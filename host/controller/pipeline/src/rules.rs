@@ -1,20 +1,22 @@
-//! Applies the verdicts of rendered-output validators: the modes of their rules, and the routes that they reject.
+//! Applies the verdicts of validators: their exceptions, the modes of their rules, and the routes that they reject.
 //!
 //! Two things outlast a run, so that the cost of a change follows its size: the list that the validators saw last, and
 //! the routes that they rejected.
 
+mod admitted;
 mod changes;
 mod rounds;
+mod tolerance;
 mod violations;
 
 use haptic_model::{ObjectRef, traits::OutputValidators};
 use haptic_render::Quarantined;
 use parking_lot::Mutex;
 
-pub use self::violations::{Tolerance, violation_key};
-pub(crate) use self::{
-    changes::{ChangeTracker, apply_modes},
-    rounds::RouteRounds,
+pub(crate) use self::{changes::ChangeTracker, rounds::RouteRounds};
+pub use self::{
+    tolerance::Tolerance,
+    violations::{Violation, violation_key},
 };
 use crate::routes::{ExcludedRoutes, RouteLister};
 

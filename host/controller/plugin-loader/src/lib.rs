@@ -19,10 +19,7 @@ use haptic_model::{
     Digest, Finding, FindingCode,
     traits::{Contract, FailurePolicy},
 };
-use haptic_model::{
-    RuleException, RuleModes,
-    traits::{Enforcement, Now},
-};
+use haptic_model::{RuleExceptions, RuleModes, traits::Enforcement};
 use haptic_plugin_fetch::{
     Cache, CacheError, DataSlot, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
 };
@@ -500,6 +497,7 @@ fn scopes(candidate: &Candidate, plugin: &str) -> Vec<ValidatorScope> {
         .validators
         .iter()
         .filter(|validator| validator.plugin == plugin);
+    let exceptions = Arc::new(RuleExceptions::new(candidate.exceptions(plugin)));
     named
         .map(|validator| ValidatorScope {
             files: validator.files.clone(),
@@ -508,30 +506,25 @@ fn scopes(candidate: &Candidate, plugin: &str) -> Vec<ValidatorScope> {
             labels: validator.labels.clone(),
             annotations: validator.annotations.clone(),
             modes: rule_modes(validator),
+            exceptions: Arc::clone(&exceptions),
         })
         .collect()
 }
 
 fn rule_modes(validator: &api::Validator) -> RuleModes {
     let enforcement = |mode| match mode {
-        api::ValidatorMode::Enforce => Enforcement::Enforce,
-        api::ValidatorMode::DenyNew => Enforcement::DenyNew,
+        api::ValidatorMode::Enforce | api::ValidatorMode::DenyNew => Enforcement::Enforce,
         api::ValidatorMode::Audit => Enforcement::Audit,
     };
     let by_rule = validator
         .rules
         .iter()
         .map(|(rule, mode)| (rule.clone(), enforcement(*mode)));
-    let exceptions = validator.exceptions.iter().map(|exception| RuleException {
-        rule: exception.rule.clone(),
-        object: exception.object.clone(),
-        end: Now(exception.end().unwrap_or_default()),
-    });
 
     RuleModes {
         default: enforcement(validator.mode),
         by_rule: by_rule.collect(),
-        exceptions: exceptions.collect(),
+        is_stored_as_deny_new: validator.mode == api::ValidatorMode::DenyNew,
     }
 }
 

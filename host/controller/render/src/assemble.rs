@@ -46,6 +46,8 @@ pub(crate) struct Assembly {
     summary: FileSummary,
     declared: DeclarationIndex,
     conditional: ConditionalIndex,
+    /// Whether the layout may lack servers that the templates have written.
+    skips_servers: bool,
 }
 
 pub(crate) fn assemble(
@@ -126,6 +128,8 @@ pub(crate) fn assemble(
     let mut summary = earlier
         .as_mut()
         .map_or_default(|earlier| std::mem::take(&mut earlier.summary));
+    let skips_servers = quarantined.has_servers();
+    let is_patchable = !skips_servers && earlier.as_ref().is_some_and(|earlier| !earlier.skips_servers);
     let (layout, earlier) = match earlier {
         Some(Assembly {
             layout,
@@ -139,12 +143,12 @@ pub(crate) fn assemble(
     let units = outcome.units.len();
     let mut findings = outcome.records.findings.clone();
     let patched = match (layout, steps) {
-        (Some(layout), Some(steps)) => layout.patch(outcome, &steps),
+        (Some(layout), Some(steps)) if is_patchable => layout.patch(outcome, &steps),
         _ => Err(Box::new(outcome)),
     };
     let (layout, changed) = match patched {
         Ok((layout, changed)) => (layout, Some(changed)),
-        Err(outcome) => (Layout::new(compiled, *outcome)?, None),
+        Err(outcome) => (Layout::new(compiled, *outcome, quarantined)?, None),
     };
     findings.extend(
         layout
@@ -234,6 +238,7 @@ pub(crate) fn assemble(
         summary,
         declared,
         conditional,
+        skips_servers,
     });
     Ok(Rendered {
         plan,

@@ -16,7 +16,7 @@ use crate::{
     assemble::missing_pods,
     failure::Cause,
     records::{BackendSection, ProfileSection},
-    session::{safe, try_with, with},
+    session::{Session, safe, try_with, with},
     sink::{self, BACKEND_MARK},
     strings,
 };
@@ -65,6 +65,7 @@ pub(crate) fn declare_backend(
     let mut open = with(|session| session.frame().backend.take())?.unwrap_or_default();
     open.servers.shrink_to_fit();
     let body = body?;
+    with(|session| skip_rejected_servers(session, name, &mut open.servers))?;
     let lines = body_lines(&body);
     let hoistable = lines.iter().all(|line| is_hoistable(line));
     let (profile_lines, own_lines): (&[&str], &[&str]) = if hoistable { (&lines, &[]) } else { (&[], &lines) };
@@ -112,6 +113,17 @@ pub(crate) fn declare_backend(
             String::new()
         }))
     })
+}
+
+fn skip_rejected_servers(session: &mut Session, backend: &str, servers: &mut Vec<ServerRecord>) {
+    servers.retain(|server| {
+        let Some(finding) = session.inputs.quarantined.server(backend, &server.name) else {
+            return true;
+        };
+        session.frame().depends_on_quarantine = true;
+        session.report(finding);
+        false
+    });
 }
 
 /// `{% call profile(from=…, mode="http", balance="roundrobin") %}body{% endcall %}`

@@ -12,7 +12,7 @@ use imbl::{OrdMap, ordmap::DiffItem};
 use minijinja::Value;
 use serde::{Deserialize, Serialize};
 
-use crate::decisions::Decisions;
+use crate::{decisions::Decisions, rollback::RollbackRecord};
 
 /// The file with everything but the certificates, whose paths start with `ssl/`.
 const VERSIONS_FILE: &str = "versions.json";
@@ -25,8 +25,7 @@ pub struct LastGood {
     pub(crate) objects: OrdMap<Arc<str>, GoodItem>,
     pub fetched: HttpContents,
     pub(crate) decisions: Decisions,
-    /// The pipeline's record of the violations that it tolerates and rejects.
-    pub verdicts: Decisions,
+    pub rollback: RollbackRecord,
     /// Whether a release without decisions has stored these versions, and no render has succeeded since.
     pub predates_decisions: bool,
 }
@@ -43,6 +42,8 @@ pub struct LastGoodChanges {
     /// The keys of the earlier entries that were replaced or removed.
     pub outdated: BTreeSet<String>,
     pub has_additions: bool,
+    /// Whether the tolerances have ended. A restart must not bring them back, so that cannot wait.
+    pub is_urgent: bool,
     /// The decisions that are new or have changed.
     pub decided: BTreeMap<Arc<str>, Arc<str>>,
 }
@@ -54,6 +55,9 @@ struct StoredVersions<V> {
     decisions: Option<BTreeMap<Arc<str>, Arc<str>>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     verdicts: BTreeMap<Arc<str>, Arc<str>>,
+    /// Release 0.6 drops this field when it stores its verdicts.
+    #[serde(default)]
+    tolerances_ended: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -68,15 +72,20 @@ impl LastGood {
         let mut changes = LastGoodChanges::default();
         changes.compare(&earlier.certificates, &self.certificates);
         changes.compare(&earlier.objects, &self.objects);
-        changes.compare(&earlier.decisions, &self.decisions);
-        changes.compare(&earlier.verdicts, &self.verdicts);
+        changes.has_additions |= earlier.rollback.rejected != self.rollback.rejected;
+        changes.is_urgent = earlier.rollback.has_tolerances != self.rollback.has_tolerances;
         if !self.fetched.is_same(&earlier.fetched) {
             changes.compare(&earlier.fetched_texts(), &self.fetched_texts());
         }
 
-        for difference in earlier.decisions.diff(&self.decisions) {
-            if let DiffItem::Add(key, value) | DiffItem::Update { new: (key, value), .. } = difference {
-                changes.decided.insert(Arc::clone(key), Arc::clone(value));
+        for (key, value) in self.decisions.stored_changes(&earlier.decisions) {
+            match value {
+                Some(value) => {
+                    changes.decided.insert(key, value);
+                }
+                None => {
+                    changes.outdated.insert(key.to_string());
+                }
             }
         }
         changes
@@ -101,8 +110,9 @@ impl LastGood {
         let versions = StoredVersions {
             objects: objects.collect(),
             fetched: fetched.collect(),
-            decisions: Some(self.decisions.clone().into_iter().collect()),
-            verdicts: self.verdicts.clone().into_iter().collect(),
+            decisions: Some(self.decisions.to_stored()),
+            verdicts: self.rollback.to_verdicts(),
+            tolerances_ended: !self.rollback.has_tolerances,
         };
         let json = serde_json::to_vec(&versions).expect("the objects were read from JSON");
         let path = FilePath::new(VERSIONS_FILE).expect("the path is a constant");
@@ -110,19 +120,19 @@ impl LastGood {
             .update(path.clone(), File::new(path, FileKind::General, json))
     }
 
-    /// Returns only the decisions and verdicts, for when the rest is too large to store.
+    /// Returns only the decisions and the record for a rollback.
     #[must_use]
     pub fn only_decisions(&self) -> Self {
         Self {
             decisions: self.decisions.clone(),
-            verdicts: self.verdicts.clone(),
+            rollback: self.rollback.clone(),
             ..Self::default()
         }
     }
 
     /// Adds decisions that were made after these versions were stored.
     pub fn add_decisions(&mut self, decided: BTreeMap<Arc<str>, Arc<str>>) {
-        self.decisions.extend(decided);
+        self.decisions.add_stored(decided.into_iter());
     }
 
     /// Restores the result of [`Self::to_files`], without the entries whose keys are `outdated`.
@@ -134,16 +144,15 @@ impl LastGood {
             .filter(|(path, _)| !outdated.contains(path.as_str()))
             .collect();
         let predates_decisions = versions.decisions.is_none();
-        let decisions = versions
-            .decisions
-            .into_iter()
-            .flatten()
-            .filter(|(key, _)| !outdated.contains(&**key))
-            .collect();
+        let mut decisions = Decisions::default();
+        let stored = versions.decisions.into_iter().flatten();
+        decisions.add_stored(stored.filter(|(key, _)| !outdated.contains(&**key)));
+        let mut rollback = RollbackRecord::from_verdicts(versions.verdicts);
+        rollback.has_tolerances &= !versions.tolerances_ended;
         let mut restored = Self {
             certificates,
             decisions,
-            verdicts: versions.verdicts.into_iter().collect(),
+            rollback,
             predates_decisions,
             ..Self::default()
         };
@@ -205,7 +214,7 @@ impl PartialEq for GoodItem {
 
 impl LastGoodChanges {
     pub fn is_empty(&self) -> bool {
-        self.outdated.is_empty() && !self.has_additions
+        self.outdated.is_empty() && self.decided.is_empty() && !self.has_additions && !self.is_urgent
     }
 
     fn compare<K: Ord + fmt::Display, V: PartialEq>(&mut self, earlier: &OrdMap<K, V>, later: &OrdMap<K, V>) {

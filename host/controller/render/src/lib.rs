@@ -41,6 +41,7 @@ mod readers;
 mod records;
 mod request_check;
 mod resources;
+mod rollback;
 mod sensitive;
 mod server;
 mod session;
@@ -65,11 +66,12 @@ use haptic_model::{Finding, MinorVersion, Rendered, traits::TemplateFilters};
 use haptic_store::{Snapshot, strings};
 
 pub use compile::is_builtin;
-pub use decisions::Decisions;
+pub use decisions::RESERVATION_SECONDS;
 pub use last_good::{LastGood, LastGoodChanges};
 pub use memo::Memo;
 pub use meter::UnitMeter;
-pub use quarantine::{Quarantined, content_at, entry_content};
+pub use quarantine::{Quarantined, content_at, entry_content, server_content};
+pub use rollback::RollbackRecord;
 pub use trace::{Span, Tracer};
 pub use write_access::{Installation, OwnedKind, SharedList, StatusKind, WriteAccess};
 

@@ -9,18 +9,19 @@ use std::{
 };
 
 use foldhash::quality::RandomState;
-use haptic_model::{Digest, MinorVersion, ObjectRef};
+use haptic_model::{Digest, MinorVersion, ObjectRef, traits::Now};
 use haptic_store::{Changes, HttpContents, HttpRequest, Object, Presence, Read, ReadError, Selection, Snapshot, Stamp};
 use minijinja::Value;
 
 use crate::{
     Inputs, Quarantined, UnitMeter,
     assemble::Assembly,
-    decisions::{Decisions, PendingDecisions},
+    decisions::{Decision, PendingDecisions},
     history::History,
     http::HttpCalls,
     last_good::LastGood,
     profiles::ProfileInterner,
+    rollback::RollbackRecord,
     snippet::SnippetResult,
     unit::Unit,
     unit_list::{ListId, UnitList},
@@ -62,6 +63,12 @@ pub struct Memo {
     pending_decisions: PendingDecisions,
     /// Whether the decisions in `history` are those of `units`, apart from the pending ones.
     has_own_decisions: bool,
+    /// Whether `units` come from another memo, and may have decisions that were replaced since.
+    has_adopted_units: bool,
+    /// Whether the current render leaves its decisions pending.
+    is_tentative: bool,
+    /// The time by which reservations start and end.
+    pub(crate) now: Now,
     pub(crate) profiles: ProfileInterner,
     pub(crate) values: Collections,
     pub(crate) http: HttpCalls,
@@ -97,6 +104,7 @@ impl Memo {
     pub fn for_successor(&self) -> Self {
         Self {
             history: self.history.without_outputs(),
+            now: self.now,
             ..Self::default()
         }
     }
@@ -121,8 +129,26 @@ impl Memo {
         }
     }
 
-    pub fn verdicts(&mut self) -> &mut Decisions {
-        &mut self.history.newest.verdicts
+    pub fn rollback_record(&mut self) -> &mut RollbackRecord {
+        &mut self.history.newest.rollback
+    }
+
+    /// Sets the time of the next renders.
+    pub fn set_time(&mut self, now: Now) {
+        self.now = now;
+    }
+
+    /// Returns the time at which the end of a reservation changes the output.
+    pub fn next_change(&self) -> Option<Now> {
+        self.history.newest.decisions.next_end()
+    }
+
+    /// Runs renders of objects that may never be stored. Their decisions count only once another render confirms them.
+    pub fn tentatively<T>(&mut self, render: impl FnOnce(&mut Self) -> T) -> T {
+        let was_tentative = std::mem::replace(&mut self.is_tentative, true);
+        let result = render(self);
+        self.is_tentative = was_tentative;
+        result
     }
 
     /// Makes the next render recall earlier decisions, because the renders since then were not published.
@@ -134,10 +160,10 @@ impl Memo {
     /// Creates a memo that renders every unit again, but falls back on the same earlier versions.
     #[must_use]
     pub fn without_caches(&self) -> Self {
-        let Self { renderer, haproxy, .. } = *self;
         Self {
-            renderer,
-            haproxy,
+            renderer: self.renderer,
+            haproxy: self.haproxy,
+            now: self.now,
             history: self.history.clone(),
             ..Self::default()
         }
@@ -151,6 +177,7 @@ impl Memo {
             other.history.copy_units(&self.history, namespaces);
         }
         other.has_own_decisions = false;
+        other.has_adopted_units = true;
         *self = other;
     }
 
@@ -220,6 +247,7 @@ impl Memo {
 
     pub(crate) fn begin(&mut self, renderer: u64, inputs: &Inputs) {
         let meter = self.meter.take();
+        let is_tentative = self.is_tentative;
         if self.renderer != renderer || self.haproxy != inputs.haproxy {
             *self = Self {
                 renderer,
@@ -231,6 +259,7 @@ impl Memo {
             *self = self.without_caches();
         }
         self.meter = meter;
+        self.is_tentative = is_tentative;
         self.values.begin();
         self.render += 1;
         self.http.keys.clear();
@@ -244,10 +273,11 @@ impl Memo {
                 let named = now.units.contains(key)
                     || now.outputs.contains_key(key)
                     || (!now.remains.is_empty() && Object::from_value(&unit.item).is_some_and(has_remains));
-                !(named || unit.depends_on_quarantine || now.contains_any(&unit.output.claims))
+                !(named || unit.depends_on_quarantine || now.contains_any(&unit.output))
             });
             self.quarantined.clone_from(now);
         }
+        self.evict_outdated_decisions();
         self.hits = 0;
         self.misses = 0;
         self.visited = 0;
@@ -255,6 +285,22 @@ impl Memo {
             .snapshot
             .as_ref()
             .map(|earlier| inputs.snapshot.changes_since(earlier));
+    }
+
+    /// Makes the units run again whose reservations have ended, or whose decisions another render has replaced.
+    fn evict_outdated_decisions(&mut self) {
+        let has_adopted_units = std::mem::take(&mut self.has_adopted_units);
+        if !has_adopted_units && self.next_change().is_none_or(|end| self.now < end) {
+            return;
+        }
+
+        let decisions = &self.history.newest.decisions;
+        let is_outdated = |decision: &Decision| decisions.has_superseded(decision, self.now);
+        let count = self.units.len();
+        self.units
+            .retain(|_, cached| !cached.unit.decision.as_deref().is_some_and(is_outdated));
+        // As after a new exclusion, the lists cannot be edited, because they lack these units.
+        self.same_quarantine &= self.units.len() == count;
     }
 
     /// Evicts entries that this render did not use.
@@ -289,7 +335,9 @@ impl Memo {
             history.retain_units(|key| units.contains_key(key));
             self.has_own_decisions = false;
         }
-        self.commit_decisions();
+        if !self.is_tentative {
+            self.commit_decisions();
+        }
         self.hits = (unit_count as u64).saturating_sub(self.misses);
         self.snapshot = Some(Arc::clone(&inputs.snapshot));
     }
@@ -299,14 +347,12 @@ impl Memo {
         let newest = &mut self.history.newest;
         newest.predates_decisions = false;
         if self.has_own_decisions {
-            pending.apply(&mut newest.decisions);
+            newest.decisions.apply(pending, self.now);
             return;
         }
 
         let decisions = self.units.values().filter_map(|cached| cached.unit.decision.as_deref());
-        newest.decisions = decisions
-            .map(|decision| (Arc::clone(&decision.key), Arc::clone(&decision.value)))
-            .collect();
+        newest.decisions.replace(decisions, self.now);
         self.has_own_decisions = true;
     }
 

@@ -8,9 +8,12 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use haptic_model::{Digest, Entries, FilePath, Finding, ObjectRef, Rendered, ServerLines};
+use haptic_model::{CONFIG_PATH, Digest, Entries, FilePath, Finding, ObjectRef, Rendered, ServerLines};
 
-use crate::records::{Claims, UnitOutput};
+use crate::records::UnitOutput;
+
+static CONFIG_FILE: LazyLock<FilePath> =
+    LazyLock::new(|| FilePath::new(CONFIG_PATH).expect("CONFIG_PATH is a valid path"));
 
 /// The content that a render must exclude.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +23,7 @@ pub struct Quarantined {
     /// Units that are excluded while their output has one of these digests.
     pub outputs: BTreeMap<Arc<str>, BTreeMap<Digest, Finding>>,
     /// Whole files, map entries and crt-list entries; see [`content_at`]. Declaring one fails the enclosing part or unit.
+    /// It also has the servers of [`server_content`], which are only skipped.
     pub files: Arc<BTreeMap<(FilePath, Digest), Finding>>,
     /// The hosts on which an object with a rejected route still has an accepted one. Its units can look them up.
     pub remains: BTreeMap<ObjectRef, BTreeSet<String>>,
@@ -44,6 +48,11 @@ pub fn content_at(rendered: &Rendered, path: &str, line: u32) -> Option<(FilePat
 /// Identifies a map entry, or one part of a joined entry, as [`content_at`] does.
 pub fn entry_content(map: &FilePath, key: &str, value: &str) -> (FilePath, Digest) {
     (map.clone(), entry_digest(key, value))
+}
+
+/// Identifies a server that `server()` declares in a backend.
+pub fn server_content(backend: &str, server: &str) -> (FilePath, Digest) {
+    (CONFIG_FILE.clone(), entry_digest(backend, server))
 }
 
 fn entry_digest(key: &str, value: &str) -> Digest {
@@ -85,6 +94,19 @@ impl Quarantined {
         }
     }
 
+    /// Returns the finding for a server that must be skipped.
+    pub(crate) fn server(&self, backend: &str, server: &str) -> Option<Finding> {
+        let reason = self.entry(&CONFIG_FILE, backend, server)?;
+        Some(Finding {
+            message: format!("a server is skipped: {}", reason.message),
+            ..reason.clone()
+        })
+    }
+
+    pub(crate) fn has_servers(&self) -> bool {
+        self.concerns(&CONFIG_FILE)
+    }
+
     fn concerns(&self, path: &FilePath) -> bool {
         static ANY: LazyLock<Digest> = LazyLock::new(|| Digest::compute(b""));
         let pivot = (path.clone(), *ANY);
@@ -102,7 +124,19 @@ impl Quarantined {
             .find_map(|lines| rejected.get(&output.digest(lines)))
     }
 
-    pub(crate) fn contains_any(&self, claims: &Claims) -> bool {
+    fn contains_any_server(&self, output: &UnitOutput) -> bool {
+        output.backends.iter().any(|backend| {
+            let mut servers = backend.record.servers.iter();
+            servers.any(|server| self.server(&backend.record.name, &server.name).is_some())
+        })
+    }
+
+    pub(crate) fn contains_any(&self, output: &UnitOutput) -> bool {
+        if self.has_servers() && self.contains_any_server(output) {
+            return true;
+        }
+
+        let claims = &output.claims;
         let mut certificates = claims.crt_list_entries.iter();
         claims
             .files

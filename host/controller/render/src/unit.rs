@@ -310,9 +310,8 @@ impl Attempts<'_> {
             };
             let usable = with(|session| {
                 let quarantined = &session.inputs.quarantined;
-                output.filter(|output| {
-                    self.rejection(quarantined, output).is_none() && !quarantined.contains_any(&output.claims)
-                })
+                output
+                    .filter(|output| self.rejection(quarantined, output).is_none() && !quarantined.contains_any(output))
             })?;
             let hint = match reuse {
                 Some(_) => "fix the error",

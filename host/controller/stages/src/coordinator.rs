@@ -10,7 +10,7 @@ use std::{
 
 use haptic_model::{Finding, FindingCode, MinorVersion};
 use haptic_pipeline::{
-    clock::WallClock,
+    clock::{WallClock, sleep_until_due},
     compiled::{ActiveConfig, CompiledConfig},
     deferral::{Deferrals, NAMESPACE_BUDGET, Preparation},
     execute::{Phase, PipelineError},
@@ -53,6 +53,8 @@ pub struct Coordinator {
     /// The background render of a deferred namespace, and the trigger to publish when it completes.
     preparing: JoinSet<Preparation>,
     when_prepared: Option<Trigger>,
+    /// When the last output becomes outdated without a change of its input.
+    next_change: Option<Instant>,
 }
 
 /// What a render was made from. Only snapshots of the same configuration's store can be compared.
@@ -109,6 +111,7 @@ impl Coordinator {
             deferrals: Arc::new(Mutex::new(Deferrals::new(NAMESPACE_BUDGET))),
             preparing: JoinSet::new(),
             when_prepared: None,
+            next_change: None,
         }
     }
 
@@ -128,6 +131,14 @@ impl Coordinator {
                 event = self.events.next() => event,
                 Some(prepared) = self.preparing.join_next() => {
                     self.resume(prepared);
+                    continue;
+                }
+                () = sleep_until_due(self.next_change) => {
+                    self.next_change = None;
+                    self.bus.publish(Event::ReconciliationTriggered {
+                        correlation: self.bus.correlate(),
+                        trigger: Trigger::new(Cause::Expiry, Instant::now()),
+                    });
                     continue;
                 }
             };
@@ -213,6 +224,7 @@ impl Coordinator {
                     self.in_flight.pop_front();
                 }
                 self.in_flight.push_back((render.seq, render.trigger.clone()));
+                self.next_change = render.output.next_change.map(|time| self.clock.instant_of(time));
                 let snapshot = render.snapshot.clone();
                 self.last_inputs = Some(RenderInputs { compiled, snapshot });
                 self.bus.publish(Event::TemplateRendered {

@@ -182,6 +182,8 @@ pub enum Cause {
     Drift,
     /// A retry of units whose ports were in use.
     BindRetry,
+    /// The end of an exception, or of the reservation of a host.
+    Expiry,
     Config {
         name: Arc<str>,
     },
@@ -440,6 +442,7 @@ impl fmt::Display for Cause {
             Self::Leadership { epoch } => write!(f, "became leader with epoch {epoch}"),
             Self::BindRetry => f.write_str("retry of busy ports"),
             Self::Drift => f.write_str("drift prevention"),
+            Self::Expiry => f.write_str("end of an exception or a reservation"),
             Self::Config { name } => write!(f, "configuration {name}"),
             Self::Deferred { namespace } => write!(f, "deferral of namespace {namespace}"),
             Self::Prepared { namespace } => write!(f, "deferred changes of namespace {namespace}"),

@@ -36,6 +36,7 @@ pub fn test_render(seq: u64, text: &str, trigger: Trigger) -> Render {
             findings: Vec::new(),
             rejected: Vec::new(),
             last_good: haptic_pipeline::load_gate::LastGood::default(),
+            next_change: None,
             timing: PipelineTiming::default(),
         },
         started: Instant::now(),

@@ -113,6 +113,10 @@ const STAGES: &[Stage] = &[
     ]),
 
     // Ingresses.
+    stage(INGRESS, "units/44-haptic-host-declarations", &[
+        each("_ingress-host-declarations", Values(SINGLE), Item(owners::declared::publish)).when(&[Isolated]),
+        once(owners::declared::check).when(&[Isolated]),
+    ]),
     stage(GATEWAY, "units/45-gateway-shared-tenants", &[
         each("_gateway-shared-tenant", Objects(HTTP_ROUTES), Gateway(sharing::claims::claim_for_tenant)).when(&[SharedGateways, Isolated]),
     ]),

@@ -5,7 +5,7 @@ use clap::Command;
 /// Each heading and its commands. The summaries come from clap.
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Start and run", &["init", "run", "agent"]),
-    ("Check a change", &["validate", "render", "diff"]),
+    ("Check a change", &["validate", "render", "diff", "exceptions"]),
     ("Write templates and plugins", &["library", "functions", "plugin"]),
     ("Troubleshoot", &["explain", "show", "doctor"]),
     (

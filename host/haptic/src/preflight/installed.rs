@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_api::{FieldError, yaml::Step};
+use haptic_config::Candidate;
+use haptic_controller::cluster::{ConfigOwner, stored_decisions};
 use haptic_kubernetes::{
     Api, ApiError, ListContent,
     kinds::{CONFIG, POD},
 };
 use haptic_model::{Finding, FindingCode, MinorVersion};
+use haptic_render::LastGood;
 use haptic_store::{RawObject, config_warning};
 use serde_json::Value;
 
@@ -23,11 +26,13 @@ pub(super) struct Upgrade<'a> {
 
 /// The installed configuration with the same name and namespace, and the HAProxy pods.
 #[derive(Default)]
-pub(super) struct Installation {
+pub(crate) struct Installation {
     config: Option<Value>,
     pods: Vec<Value>,
-    /// A warning for each of the two that could not be read.
-    unreadable: Vec<Finding>,
+    /// The owners of hosts and the skipped violations that its controller has stored.
+    pub(super) decisions: LastGood,
+    /// A warning for each part that could not be read.
+    pub(crate) unreadable: Vec<Finding>,
 }
 
 // === impl Installation ===
@@ -42,6 +47,25 @@ impl Installation {
             Err(error) => installation
                 .unreadable
                 .push(read_warning("the installed configuration", &error)),
+        }
+
+        if let Some(uid) = installation
+            .config
+            .as_ref()
+            .and_then(|config| config["metadata"]["uid"].as_str())
+        {
+            let owner = ConfigOwner {
+                namespace: namespace.clone(),
+                name: upgrade.config.name.clone(),
+                uid: uid.into(),
+            };
+            match stored_decisions(api, &owner).await {
+                Ok(Some(decisions)) => installation.decisions = decisions,
+                Ok(None) => installation.unreadable.push(damage_warning()),
+                Err(error) => installation
+                    .unreadable
+                    .push(read_warning("the retained configuration", &error)),
+            }
         }
 
         if installation.exists() && !upgrade.pod_labels.is_empty() {
@@ -99,6 +123,12 @@ impl Installation {
     }
 }
 
+fn damage_warning() -> Finding {
+    let message =
+        "the retained configuration is damaged or is being written, so its hosts and skipped routes are unknown";
+    Finding::warning(FindingCode::ConfigInvalid, message).hint("run the command again")
+}
+
 fn read_warning(subject: &str, error: &ApiError) -> Finding {
     Finding::warning(FindingCode::ConfigInvalid, format!("{subject} cannot be read: {error}"))
         .hint("grant the kubeconfig's user read access, so that the effects of an upgrade can be checked")
@@ -106,11 +136,20 @@ fn read_warning(subject: &str, error: &ApiError) -> Finding {
 
 // === impl Upgrade ===
 
-impl Upgrade<'_> {
+impl<'a> Upgrade<'a> {
+    pub(super) fn new(candidate: &'a Candidate) -> Self {
+        Self {
+            config: &candidate.object,
+            pod_labels: &candidate.cluster.pod_labels,
+            min_haproxy: candidate.min_haproxy(),
+        }
+    }
+
     pub(super) fn findings(&self, installation: &Installation) -> Vec<Finding> {
         let mut findings = installation.unreadable.clone();
         findings.extend(self.changed_settings(installation));
         findings.extend(self.outdated_pods(installation));
+        findings.extend(self.retired_mode());
         findings
     }
 
@@ -137,6 +176,29 @@ impl Upgrade<'_> {
                 changes.join(", ")
             ),
             hint: Some("to keep a setting, set it in the chart's values or in the configuration".to_owned()),
+        };
+        Some(config_warning(self.config, warning))
+    }
+
+    fn retired_mode(&self) -> Option<Finding> {
+        let config = self.config.value();
+        let is_retired = |validator: &Value| {
+            let rules = validator["rules"]
+                .as_object()
+                .into_iter()
+                .flat_map(serde_json::Map::values);
+            rules.chain([&validator["mode"]]).any(|mode| mode == "DenyNew")
+        };
+        let position = config["spec"]["validators"].as_array()?.iter().position(is_retired)?;
+
+        let warning = FieldError {
+            path: vec![
+                Step::Field("spec".to_owned()),
+                Step::Field("validators".to_owned()),
+                Step::Item(position),
+            ],
+            message: format!("spec.validators[{position}] has the mode DenyNew, which reads as Enforce"),
+            hint: Some("write Enforce; the existing violations need the output of `haptic exceptions`".to_owned()),
         };
         Some(config_warning(self.config, warning))
     }

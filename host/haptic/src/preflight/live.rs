@@ -3,6 +3,8 @@
 use std::{collections::BTreeSet, fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
+use haptic_command::offline::Prepared;
+use haptic_config::Candidate;
 use haptic_kubernetes::{
     Api, ApiError, ClusterAccess, Jitter, Limits, ResourceState, Source, SourceSettings, States, Update, WatchRequest,
     connect,
@@ -15,18 +17,18 @@ use tokio::time::{Instant, timeout_at};
 use super::installed::{Installation, Upgrade};
 
 /// The cluster to read from, and the timeout.
-pub(super) struct ClusterReader {
-    pub(super) kubeconfig: PathBuf,
-    pub(super) context: Option<String>,
-    pub(super) timeout: Duration,
+pub(crate) struct ClusterReader {
+    pub(crate) kubeconfig: PathBuf,
+    pub(crate) context: Option<String>,
+    pub(crate) timeout: Duration,
 }
 
 /// What a cluster or a dump contains, besides the objects in the store.
-pub(super) struct Inventory {
+pub(crate) struct Inventory {
     pub(super) lines: Vec<ResourceLine>,
     /// An error for each watched resource that could not be read.
-    pub(super) unreadable: Vec<Finding>,
-    pub(super) installation: Installation,
+    pub(crate) unreadable: Vec<Finding>,
+    pub(crate) installation: Installation,
 }
 
 /// The summary line of one watched resource.
@@ -41,18 +43,17 @@ pub(super) struct ResourceLine {
 // === impl ClusterReader ===
 
 impl ClusterReader {
-    /// Populates the store. An unreadable resource is a finding, because it would block the controller's startup.
-    pub(super) fn read(
-        &self,
-        resources: &[WatchedResource],
-        store: &mut Store,
-        upgrade: &Upgrade<'_>,
-    ) -> anyhow::Result<Inventory> {
+    /// Populates the store, and takes the decisions of the installed configuration. An unreadable resource is a finding,
+    /// because it would block the controller's startup.
+    pub(crate) fn read(&self, prepared: &mut Prepared, candidate: &Candidate) -> anyhow::Result<Inventory> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
             .build()?;
-        runtime.block_on(self.read_async(resources, store, upgrade))
+        let upgrade = Upgrade::new(candidate);
+        let inventory = runtime.block_on(self.read_async(&prepared.resources, &mut prepared.store, &upgrade))?;
+        prepared.decisions = inventory.installation.decisions.clone();
+        Ok(inventory)
     }
 
     async fn read_async(

@@ -196,13 +196,13 @@ pub struct Validator {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub annotations: Vec<String>,
     /// What the plugin's errors and failures do. `Enforce` blocks the output, and `Audit` reports them as warnings.
-    /// `DenyNew` tolerates the violations that existed when the validator was added or changed. Default: Enforce.
+    /// Default: Enforce.
     #[serde(default, skip_serializing_if = "ValidatorMode::is_default")]
     pub mode: ValidatorMode,
     /// The modes of single rules, by name. A finding belongs to a rule if its message ends with `(rule NAME)`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rules: BTreeMap<String, ValidatorMode>,
-    /// The objects that may violate a rule for a time.
+    /// The violations that are accepted. `haptic exceptions` prints the existing ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exceptions: Vec<RuleException>,
     /// Manifests, with the rules that they violate. The load gate and `haptic validate` run them.
@@ -210,22 +210,43 @@ pub struct Validator {
     pub tests: Vec<RuleTest>,
 }
 
-/// The permission for one object to violate one rule.
+/// An accepted violation. It covers the violations that have all of its fields, and needs `object`, `host`, `section`
+/// or `message`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RuleException {
     /// The name of the rule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1))]
-    pub rule: String,
+    pub rule: Option<String>,
     /// The object, such as `Ingress/shop/legacy`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[A-Z][A-Za-z0-9]*/[a-z0-9-]*/[^/ ]+$"))]
-    pub object: String,
-    /// Why the exception exists.
+    pub object: Option<String>,
+    /// The host of a route as the route has it, or `*` for a route without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1))]
-    pub reason: String,
-    /// Its last day in UTC, such as `2027-03-01`.
+    pub host: Option<String>,
+    /// The type, the path and the conditions of a route's match, such as `prefix /admin`.
+    #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = r"^(exact|prefix|begin|regex|any)( .*)?$"))]
+    pub matching: Option<String>,
+    /// A section of haproxy.cfg, such as `backend legacy`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1))]
+    pub section: Option<String>,
+    /// The validator's whole message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1))]
+    pub message: Option<String>,
+    /// Why the exception exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1))]
+    pub reason: Option<String>,
+    /// Its last day in UTC, such as `2027-03-01`. Default: it does not end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}$"))]
-    pub until: String,
+    pub until: Option<String>,
 }
 
 /// Manifests, and the rules that they violate.
@@ -244,9 +265,10 @@ pub struct RuleTest {
 }
 
 impl RuleException {
-    /// Returns the time at which it ends, in seconds since the Unix epoch, or `None` if there is no such day.
+    /// Returns the time at which it ends, in seconds since the Unix epoch, or `None` if `until` names no day.
     pub fn end(&self) -> Option<u64> {
-        let next_day = self.until.parse::<jiff::civil::Date>().ok()?.tomorrow().ok()?;
+        let last_day: jiff::civil::Date = self.until.as_ref()?.parse().ok()?;
+        let next_day = last_day.tomorrow().ok()?;
         let end = next_day.to_zoned(jiff::tz::TimeZone::UTC).ok()?;
         end.timestamp().as_second().try_into().ok()
     }
@@ -268,7 +290,7 @@ pub enum ValidatorMode {
     Enforce,
     /// Report them as warnings, and block nothing.
     Audit,
-    /// Report those that existed at the start as warnings, and treat later ones as `Enforce` does.
+    /// A stored name that reads as `Enforce`.
     DenyNew,
 }
 

@@ -49,7 +49,9 @@ pub use rendered::{
     CompiledModule, DeclaredPart, EntryPart, ModuleCode, Origin, OutputOwners, Rendered, RequestModules, ServerLines,
     SourceMap, SourceSpans,
 };
-pub use rules::{LISTS_ROUTES_SETTING, RuleException, RuleModes, ValidatorRules};
+pub use rules::{
+    HOST_OWNERS_MAP, LISTS_ROUTES_SETTING, RuleException, RuleExceptions, RuleModes, ValidatorRules, ViolationScope,
+};
 pub use set_hash::SetHash;
 pub use shared_list::SharedList;
 pub use version::MinorVersion;

@@ -110,14 +110,9 @@ pub trait OutputValidators: Send + Sync {
         RouteListOptions::default()
     }
 
-    /// Returns the rules of the rendered-output validators. The errors of any other one are enforced.
+    /// Returns the modes and exceptions of the validators. The errors of any other one are enforced.
     fn rules(&self) -> Vec<crate::ValidatorRules> {
         Vec::new()
-    }
-
-    /// Returns the validators for admission, if an auxiliary-file validator has the mode [`Enforcement::DenyNew`].
-    fn for_admission(&self) -> Option<Arc<dyn OutputValidators>> {
-        None
     }
 }
 
@@ -126,8 +121,6 @@ pub trait OutputValidators: Send + Sync {
 pub enum Enforcement {
     /// They are warnings.
     Audit,
-    /// Those that existed when the validator became active are warnings.
-    DenyNew,
     #[default]
     Enforce,
 }
@@ -155,7 +148,7 @@ impl Default for RouteListOptions {
 }
 
 /// The current time in seconds since the Unix epoch, passed to a validator as an explicit argument.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Now(pub u64);
 

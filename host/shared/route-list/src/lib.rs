@@ -7,7 +7,7 @@ mod policy;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,9 @@ pub struct Line<'a> {
     /// `None` for a route of the configuration itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<&'a Owner>,
+    /// The namespace that owns the host, if the route is a guest there.
+    #[serde(rename = "hostNamespace", skip_serializing_if = "Option::is_none")]
+    pub host_namespace: Option<&'a str>,
     #[serde(skip_serializing_if = "is_default")]
     pub tls: Tls,
     #[serde(flatten)]
@@ -295,6 +298,28 @@ impl Route {
         } else {
             format!("{place} with {}", conditions.join(", "))
         }
+    }
+}
+
+impl fmt::Display for Match {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.kind {
+            MatchType::Exact => "exact",
+            MatchType::Prefix => "prefix",
+            MatchType::Begin => "begin",
+            MatchType::Regex => "regex",
+            MatchType::Any => "any",
+        })?;
+        if !self.path.is_empty() {
+            write!(f, " {}", self.path)?;
+        }
+        if self.ignore_case {
+            f.write_str(" in any case")?;
+        }
+        if !self.conditions.is_empty() {
+            write!(f, " with {}", self.conditions.join(", "))?;
+        }
+        Ok(())
     }
 }
 

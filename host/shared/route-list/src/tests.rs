@@ -78,6 +78,7 @@ fn the_fixture_of_the_sdks_has_every_field() {
         passthrough: true,
     };
     let line = serde_json::to_string(&Line {
+        host_namespace: None,
         owner: Some(&owner),
         tls,
         route: &route,

@@ -9,7 +9,7 @@ use std::{
 };
 
 use haptic_model::{
-    CHANGED_ROUTES_PATH, CONFIG_PATH, FileSet, Framer, ROUTES_PATH, RuleModes, ValidatorRules,
+    CHANGED_ROUTES_PATH, CONFIG_PATH, FileSet, ROUTES_PATH, RuleExceptions, RuleModes, ValidatorRules,
     traits::{
         Enforcement, FailurePolicy, FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters,
         PluginReport, RequestChecks, RouteListOptions, TemplateFilters,
@@ -53,14 +53,14 @@ pub struct ValidatorScope {
     /// The annotations that it needs there.
     pub annotations: Vec<String>,
     pub modes: RuleModes,
+    /// The exceptions of all entries that name the plugin.
+    pub exceptions: Arc<RuleExceptions>,
 }
 
 /// The immutable plugins of one accepted configuration. Changing a plugin or its config creates a new set.
 #[derive(Clone)]
 pub struct PluginSet {
     plugins: Arc<[ScopedPlugin]>,
-    /// The weakest mode in which the errors of an auxiliary-file validator block.
-    blocking_mode: Enforcement,
     filters: Arc<FilterIndex>,
     request_checks: Option<Arc<dyn RequestChecks>>,
     route_filters: Option<Arc<dyn TemplateFilters>>,
@@ -88,7 +88,7 @@ pub enum InvalidPluginSet {
     #[error("plugin `{plugin}` has `routes` in `validators`, but exports no rendered-output validator")]
     NoRouteReader { plugin: Arc<str> },
     #[error(
-        "plugin `{plugin}` validates the whole output in one call, so its entries in `validators` need the same modes and exceptions"
+        "plugin `{plugin}` validates the whole output in one call, so its entries in `validators` need the same modes"
     )]
     MixedModes { plugin: Arc<str> },
 }
@@ -163,7 +163,6 @@ impl PluginSet {
         }
         Ok(Self {
             plugins: plugins.into(),
-            blocking_mode: Enforcement::Enforce,
             filters: Arc::new(filters),
             request_checks: None,
             route_filters: None,
@@ -251,7 +250,7 @@ impl OutputValidators for PluginSet {
                     calls.push(ValidatorCall {
                         plugin: &scoped.plugin,
                         request,
-                        is_audit: entry.modes.default < self.blocking_mode,
+                        is_audit: entry.modes.default == Enforcement::Audit,
                     });
                 }
             }
@@ -314,37 +313,19 @@ impl OutputValidators for PluginSet {
     fn rules(&self) -> Vec<ValidatorRules> {
         self.plugins.iter().filter_map(ScopedPlugin::rules).collect()
     }
-
-    fn for_admission(&self) -> Option<Arc<dyn OutputValidators>> {
-        let mut scopes = self.plugins.iter().flat_map(|scoped| &scoped.scopes);
-        let differs = scopes.any(|scope| scope.entry.modes.default == Enforcement::DenyNew);
-        differs.then(|| {
-            Arc::new(Self {
-                blocking_mode: Enforcement::DenyNew,
-                ..self.clone()
-            }) as _
-        })
-    }
 }
 
 // === impl ScopedPlugin ===
 
 impl ScopedPlugin {
     fn rules(&self) -> Option<ValidatorRules> {
-        let modes = &self.scopes.first()?.entry.modes;
-        let mut version = Framer::default();
-        version.field(self.plugin.digest().as_bytes());
-        version.field(self.plugin.config());
-        version.field([modes.default as u8]);
-        for (rule, mode) in &modes.by_rule {
-            version.field(rule);
-            version.field([*mode as u8]);
-        }
-
+        // The entries of an auxiliary-file validator may differ, and only those that enforce return errors.
+        let entries = self.scopes.iter().map(|scope| &scope.entry);
+        let entry = entries.max_by_key(|entry| entry.modes.default)?;
         Some(ValidatorRules {
             plugin: Arc::clone(self.plugin.name()),
-            version: version.finish(),
-            modes: modes.clone(),
+            modes: entry.modes.clone(),
+            exceptions: Arc::clone(&entry.exceptions),
         })
     }
 

@@ -1,11 +1,11 @@
-//! Finds the oldest owner of each host.
+//! Finds the object that owns each host: the oldest one that is no guest there.
 
-use std::{cell::OnceCell, collections::HashMap};
+use std::{borrow::Cow, cell::OnceCell, collections::HashMap};
 
-use haptic_plugin_sdk::{PluginError, RenderedOutput, Routes, routes::Owner};
-use serde_json::Value;
+use haptic_plugin_sdk::{PluginError, RenderedOutput, Route, Routes, routes::Owner};
+use serde_json::{Value, json};
 
-/// For each host, the oldest owner among the routes that are not skipped.
+/// For each host, the oldest owner among the routes that are neither skipped nor those of guests.
 #[derive(Default)]
 pub(crate) struct HostOwners(HashMap<String, HostOwner>);
 
@@ -32,7 +32,11 @@ impl HostOwners {
         let mut owners: HashMap<String, HostOwner> = HashMap::new();
         let mut routes = Routes::changed(request)?;
         while let Some(route) = routes.next_route()? {
-            let Some(owner) = route.owner.as_ref().filter(|_| !route.skipped) else {
+            let Some(owner) = route
+                .owner
+                .as_ref()
+                .filter(|_| !route.skipped && route.host_namespace.is_empty())
+            else {
                 continue;
             };
 
@@ -49,13 +53,28 @@ impl HostOwners {
         Ok(Self(owners))
     }
 
-    /// Returns the fields of the host's owner, if that is older than `owner`.
-    pub(crate) fn older_than(&self, owner: &Owner<'_>, host: &str) -> Option<&Value> {
-        let oldest = self.0.get(host).filter(|oldest| oldest.rank < Rank::new(owner))?;
-        let fields = oldest
+    /// Returns the fields of the owner of a route's host, unless that is the route's own object.
+    pub(crate) fn find(&self, route: &Route<'_>, owner: &Owner<'_>) -> Option<Cow<'_, Value>> {
+        let oldest = self.0.get(&*route.host);
+        if route.host_namespace.is_empty() {
+            return oldest
+                .filter(|oldest| oldest.rank < Rank::new(owner))
+                .map(HostOwner::fields);
+        }
+
+        // The operator can declare an owner that has no route.
+        let present = oldest.filter(|oldest| oldest.rank.namespace == route.host_namespace);
+        let declared = || Cow::Owned(json!({ "namespace": route.host_namespace }));
+        Some(present.map_or_else(declared, HostOwner::fields))
+    }
+}
+
+impl HostOwner {
+    fn fields(&self) -> Cow<'_, Value> {
+        let line = self
             .fields
-            .get_or_init(|| serde_json::from_str(&oldest.line).unwrap_or_default());
-        Some(&fields["owner"])
+            .get_or_init(|| serde_json::from_str(&self.line).unwrap_or_default());
+        Cow::Borrowed(&line["owner"])
     }
 }
 

@@ -17,6 +17,8 @@ use crate::{
     types::{IF_SET_PREFIX, Type},
 };
 
+const CHALLENGE_DIRECTORY: &str = "/.well-known/acme-challenge/";
+
 /// The fields that the list has only on request, with the way to request them.
 const OPTIONAL_FIELDS: [(&str, &str); 3] = [
     (
@@ -137,11 +139,12 @@ impl RouteRuleSet {
             }
 
             let fields = route_fields(&route)?;
+            let host_owner = self.host_owner.as_ref().and_then(|_| host_owners.find(&route, owner));
             let mut scope = Scope::new(interpreter);
             scope.set_input(Input::Route, Projection(&self.route).convert(&fields));
             if let Some(projected) = &self.host_owner {
-                let oldest = host_owners.older_than(owner, &route.host).unwrap_or(&fields["owner"]);
-                scope.set_input(Input::HostOwner, Projection(projected).convert(oldest));
+                let host_owner = host_owner.as_deref().unwrap_or(&fields["owner"]);
+                scope.set_input(Input::HostOwner, Projection(projected).convert(host_owner));
             }
 
             for rule in rules {
@@ -162,8 +165,21 @@ impl RouteRuleSet {
 /// Returns the fields of a route's line, and those that rules have in addition.
 fn route_fields(route: &Route<'_>) -> Result<Value, PluginError> {
     let mut fields: Value = serde_json::from_str(route.json()).map_err(|error| PluginError::new(error.to_string()))?;
-    if route.is_public() {
+    if is_challenge(route) {
+        fields["challenge"] = true.into();
+    } else if route.is_public() {
         fields["public"] = true.into();
     }
     Ok(fields)
+}
+
+/// Returns whether a route can serve only one ACME challenge. A tenant can forge the solver's names and labels, so the
+/// test is that its backend gets exactly one path.
+fn is_challenge(route: &Route<'_>) -> bool {
+    let token = route.matches.path.strip_prefix(CHALLENGE_DIRECTORY).unwrap_or_default();
+    let is_token = !token.is_empty()
+        && token
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    is_token && route.matches.kind == routes::MatchType::Exact && !route.rewrites_path()
 }

@@ -243,6 +243,21 @@ fn a_host_belongs_to_the_oldest_owner() {
 }
 
 #[test]
+fn a_guest_is_not_the_host_owner_although_it_is_older() {
+    let owner =
+        |namespace: &str, year: u32| json!({ "namespace": namespace, "created": format!("{year}-01-01T00:00:00Z") });
+    let guest = route_with(json!({ "owner": owner("blog", 2020), "hostNamespace": "shop" }));
+    let shop = route_with(json!({ "owner": owner("shop", 2021) }));
+
+    for list in [format!("{guest}\n{shop}"), guest] {
+        assert_eq!(
+            errors(json!({ "expression": "hostOwner.namespace == 'shop'" }), &list),
+            []
+        );
+    }
+}
+
+#[test]
 fn a_skipped_route_owns_a_host_only_in_its_own_review() {
     let line = |namespace: &str, year: u32, skipped: bool| {
         let owner = json!({ "namespace": namespace, "created": format!("{year}-01-01T00:00:00Z") });

@@ -11,7 +11,10 @@ pub(crate) fn haptic(arguments: &[&str]) -> Result<CommandOutput> {
     let newest = builds(&["3.4"]).remove(0);
     let mut command = Command::new(binary());
     command.args(arguments);
-    if matches!(arguments[0], "validate" | "render" | "diff" | "explain" | "preflight") {
+    if matches!(
+        arguments[0],
+        "validate" | "render" | "diff" | "explain" | "preflight" | "exceptions"
+    ) {
         command.arg("--haproxy").arg(newest.path);
     }
     CommandOutput::capture(&mut command)

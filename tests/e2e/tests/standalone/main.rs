@@ -14,6 +14,7 @@ mod credentials;
 mod customisation;
 mod engine_delivery;
 mod example;
+mod exceptions;
 mod failing_pods;
 mod fetch;
 mod first_use;

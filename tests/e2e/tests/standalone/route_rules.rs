@@ -171,6 +171,7 @@ fn each_rule_of_the_recipe_reports_its_violation_and_admits_a_compliant_route() 
         "/spec/rules/0/http/paths/0/path",
         json!("/.well-known/acme-challenge/a"),
     );
+    challenge["spec"]["rules"][0]["http"]["paths"][0]["pathType"] = "Exact".into();
     challenge["metadata"]["annotations"] = json!({});
     challenge["spec"]["tls"] = json!([]);
     let secret = haptic_e2e::Certificate::issue("compliant.shop.example")?.manifest("compliant");

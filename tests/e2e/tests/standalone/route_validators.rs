@@ -105,10 +105,19 @@ on_haproxy!(audit_reports_and_enforcement_skips:
     an_audit_reports_an_open_route_and_enforcement_skips_it = "3.4",
 );
 
-async fn tolerance_outlasts_a_restart(haproxy: HaproxyBuild) -> Result<()> {
+async fn exceptions_name_a_message(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     add_plugin_and_routes(&shop)?;
     set_validator(&shop, "DenyNew")?;
+    let manifests = shop.manifests().to_string_lossy().into_owned();
+    let printed = crate::commands::haptic(&["exceptions", &manifests])?;
+    let printed: Value = serde_norway::from_str(&printed.out)?;
+    let exceptions = &printed["validators"][0]["exceptions"];
+    assert!(exceptions[0]["message"].is_string(), "{printed}");
+
+    let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
+    config["spec"]["validators"][0]["exceptions"] = exceptions.clone();
+    shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.curl("a.test", "/open").until(200).await;
     haptic.stop().await;
@@ -127,9 +136,9 @@ async fn tolerance_outlasts_a_restart(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(tolerance_outlasts_a_restart:
+on_haproxy!(exceptions_name_a_message:
     #[ignore = "make test-proxy"]
-    a_users_validator_tolerates_only_old_violations_after_a_restart = "3.4",
+    the_exceptions_of_a_users_validator_admit_only_old_violations = "3.4",
 );
 
 async fn wait_for_accepted(haptic: &Haptic, status: &str) {
@@ -143,7 +152,7 @@ async fn enforcement_starts_once_the_violation_is_fixed(haproxy: HaproxyBuild) -
     let spec = json!({ "module": { "builtin": { "name": "route-rules" } }, "config": { "rules": [rule] } });
     shop.add_plugin_with("require-login", &spec)?;
     shop.apply("old", &[ingress("old", "a.test", "/open", &[], "web")])?;
-    set_validator(&shop, "DenyNew")?;
+    set_validator(&shop, "Audit")?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.curl("a.test", "/open").until(200).await;
 

@@ -7,5 +7,6 @@ mod guards;
 mod hosts;
 mod ingress;
 mod limits;
+mod starts;
 mod tls;
 mod validators;

@@ -54,6 +54,7 @@ impl ExampleRender {
             objects: objects.into_iter().map(RawChange::Upsert).collect(),
             candidate,
             findings,
+            decisions: haptic_render::LastGood::default(),
         };
         let (rendered, prepared) = match loaded.render(DYNAMIC_BACKENDS)? {
             Ok(render) => render,

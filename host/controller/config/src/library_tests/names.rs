@@ -40,7 +40,6 @@ fn the_error_names_what_to_use_instead() {
         ("frontends/50-https", "bind_options"),
         ("frontends/70-tcp", "hook `frontend-tcp`"),
         ("_backend-rules", "hook `route-backend`"),
-        ("ingress-annotations", "hook `route-backend`"),
         ("access-log", "setting access_log"),
     ] {
         let message = error(ALL, &[], snippet(name, ""));

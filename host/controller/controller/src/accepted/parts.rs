@@ -2,7 +2,8 @@
 //!
 //! Part N belongs in slot N, and the used slots have no gaps. A write copies the new parts to free slots, replaces the
 //! digests in the index, overwrites the old parts, and then empties the copies. If there is no space for the copies,
-//! an interrupted write leaves the section unusable, but never out of date.
+//! the owners of hosts keep their old content. A configuration becomes unusable instead, because an outdated one could
+//! open routes.
 
 use haptic_model::Digest;
 
@@ -40,10 +41,12 @@ pub(super) async fn write<S: Storage>(storage: &mut S, sections: &[(Section, Vec
             index.decided.clear();
         }
 
-        // The index changes even without the copies, because the old content must not be restored.
-        if previous.as_ref() != index.parts.get(section) && copy_to_free_slots(storage, *section, parts).await.is_err()
-        {
-            tracing::debug!(?section, "cannot copy the new parts; they are written in place");
+        if previous.as_ref() != index.parts.get(section) {
+            match copy_to_free_slots(storage, *section, parts).await {
+                Err(error) if *section == Section::LastGood => return Err(error),
+                Err(_) => tracing::debug!(?section, "cannot copy the new parts; they are written in place"),
+                Ok(()) => {}
+            }
         }
     }
     if index != *storage.index() {

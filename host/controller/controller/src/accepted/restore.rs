@@ -28,22 +28,14 @@ pub(crate) async fn restore<S: Storage>(
 ) -> Result<Restored, S::Error> {
     let mut damaged = Vec::new();
     let config = read(storage, Section::Config, &mut damaged).await?;
-    let last_good = read(storage, Section::LastGood, &mut damaged).await?;
+    let last_good = restore_last_good(storage, &mut damaged).await?;
     let plugins = read(storage, Section::Plugins, &mut damaged).await?;
-    let outdated = storage.index().outdated.clone();
-    let decided = storage.index().decided.clone();
-    // Only a release without decisions omits the whole section for its size.
-    let is_omitted = storage.index().parts.get(&Section::LastGood).is_some_and(Vec::is_empty);
     let unpack = move || {
-        let files = |archive: &[u8]| decode(archive).unwrap_or_else(|_| FileSet::new());
         for file in files(&plugins).values() {
             if let Err(error) = modules.import(file) {
                 tracing::warn!(%error, "cannot restore a plugin's module; it is fetched again");
             }
         }
-        let mut last_good = LastGood::from_files(files(&last_good), &outdated).unwrap_or_default();
-        last_good.predates_decisions |= is_omitted;
-        last_good.add_decisions(decided);
         let objects = objects::from_files(&files(&config), &live);
         if objects.is_none() && !config.is_empty() {
             damaged.push("config".to_owned());
@@ -55,6 +47,27 @@ pub(crate) async fn restore<S: Storage>(
         }
     };
     Ok(spawn_blocking(unpack).await.unwrap_or_default())
+}
+
+/// Reads the last good versions and the decisions. They are empty if their section is damaged.
+pub(crate) async fn restore_last_good<S: Storage>(
+    storage: &S,
+    damaged: &mut Vec<String>,
+) -> Result<LastGood, S::Error> {
+    let archive = read(storage, Section::LastGood, damaged).await?;
+    let index = storage.index().clone();
+    let unpack = move || {
+        let mut last_good = LastGood::from_files(files(&archive), &index.outdated).unwrap_or_default();
+        // Only a release without decisions omits the whole section for its size.
+        last_good.predates_decisions |= index.parts.get(&Section::LastGood).is_some_and(Vec::is_empty);
+        last_good.add_decisions(index.decided);
+        last_good
+    };
+    Ok(spawn_blocking(unpack).await.unwrap_or_default())
+}
+
+fn files(archive: &[u8]) -> FileSet {
+    decode(archive).unwrap_or_else(|_| FileSet::new())
 }
 
 /// Logs and returns the warning for a stored configuration that does not pass the load gate.

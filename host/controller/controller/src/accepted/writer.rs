@@ -126,6 +126,7 @@ impl RetainedConfigWriter {
     ) -> Result<Option<Instant>, S::Error> {
         let started = Instant::now();
         if let Some(changes) = self.last_good.as_ref().map(|stored| last_good.changes_since(stored))
+            && !changes.is_urgent
             && (changes.is_empty() || started < self.next_write)
             && changes.outdated.len() + changes.decided.len() <= MAX_POSTPONED
         {

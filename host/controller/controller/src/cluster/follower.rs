@@ -15,7 +15,7 @@ use haptic_pipeline::{
 use haptic_stages::{
     bus::{EventBus, Subscription},
     coordinator::render_once,
-    events::{Correlation, Event, EventKind, Trigger},
+    events::{Cause, Correlation, Event, EventKind, Trigger},
 };
 use haptic_status::fleet::{Fleet, lowest_version};
 use tokio::{
@@ -34,6 +34,7 @@ const BURST: u32 = 10;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct FollowerWarmer {
+    bus: Arc<EventBus>,
     events: Subscription,
     compiled: ActiveConfig,
     quarantine: Arc<Quarantine>,
@@ -75,6 +76,7 @@ impl FollowerWarmer {
         let (warm, receiver) = watch::channel(false);
         (
             Self {
+                bus: Arc::clone(bus),
                 events,
                 compiled,
                 quarantine,
@@ -112,6 +114,7 @@ impl FollowerWarmer {
         let mut synced = self.fleet.synced();
         let _ = timeout(DISCOVERY_TIMEOUT, synced.wait_for(|synced| *synced)).await;
         let mut pending = None;
+        let mut next_change = None;
         let mut budget = RenderBudget(Instant::now());
         loop {
             let due = pending.is_some().then(|| budget.next_render(Instant::now()));
@@ -123,18 +126,24 @@ impl FollowerWarmer {
                     Some(_) => {}
                     None => return,
                 },
+                // A follower must free a host when the leader does, or it would have another owner after a hand-over.
+                () = sleep_until_due(next_change) => {
+                    next_change = None;
+                    pending = Some((self.bus.correlate(), Trigger::new(Cause::Expiry, Instant::now())));
+                }
                 () = sleep_until_due(due) => {
                     let is_leader = *self.is_leader.borrow();
                     if let Some((correlation, trigger)) = pending.take().filter(|_| !is_leader) {
                         budget.spend(Instant::now());
-                        self.render(correlation, trigger).await;
+                        next_change = self.render(correlation, trigger).await;
                     }
                 }
             }
         }
     }
 
-    async fn render(&self, correlation: Correlation, trigger: Trigger) {
+    /// Returns when the output changes without a change of its input.
+    async fn render(&self, correlation: Correlation, trigger: Trigger) -> Option<Instant> {
         let haproxy = lowest_version(&self.fleet).unwrap_or(self.haproxy);
         let render = render_once(
             self.compiled.get(),
@@ -145,10 +154,12 @@ impl FollowerWarmer {
             correlation,
             trigger,
         );
+        let mut next_change = None;
         // Only the cache matters here; the leader reports the outcome.
         match tokio::task::spawn_blocking(render).await {
             Ok(Ok(render)) => {
                 tracing::debug!(%correlation, plan = %render.plan().0.short(), "warm");
+                next_change = render.output.next_change.map(|time| self.clock.instant_of(time));
                 // A successor's first render precedes its term, and says nothing about what the pods run.
                 if *self.warm.borrow() {
                     self.last_served
@@ -162,6 +173,7 @@ impl FollowerWarmer {
             Err(error) => tracing::warn!(%correlation, %error, "follower render stopped unexpectedly"),
         }
         self.warm.send_replace(true);
+        next_change
     }
 }
 

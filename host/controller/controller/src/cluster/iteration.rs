@@ -16,7 +16,7 @@ use haptic_kubernetes::{Election, ElectionClock, ElectionSettings, Jitter, State
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
     compiled::ActiveConfig,
-    load_gate::{Inheritance, LoadContext},
+    load_gate::{Inheritance, LastGood, LoadContext},
     quarantine::Quarantine,
 };
 use haptic_stages::{
@@ -82,6 +82,15 @@ pub(crate) struct Predecessor {
     states: watch::Receiver<States>,
     /// The lowest HAProxy version in its fleet.
     haproxy: Option<MinorVersion>,
+}
+
+impl Predecessor {
+    /// Returns the last good versions and the decisions of its newest render. It waits for one that is running.
+    pub(crate) async fn last_good(&self) -> LastGood {
+        let compiled = self.compiled.get();
+        let read = tokio::task::spawn_blocking(move || compiled.memo.lock().last_good());
+        read.await.unwrap_or_default()
+    }
 }
 
 /// The output of Stages 2 to 5.

@@ -202,7 +202,9 @@ impl Reinitialization {
 
     async fn build(&mut self, attempt: Attempt) -> BuildOutcome {
         self.retry = None;
-        let next = self.next_iteration().await;
+        let mut next = self.next_iteration().await;
+        // Without an active iteration, the load gate would not notice the routes that the end of the tolerances skips.
+        next.inheritance.keeps_tolerances = matches!(attempt, Attempt::LastGood(_)) || self.active_iteration.is_none();
         let validated = match &attempt {
             Attempt::Snapshot(snapshot) => Some(snapshot.observed.clone()),
             Attempt::Live { .. } | Attempt::LastGood(_) => None,
@@ -313,6 +315,9 @@ impl Reinitialization {
     async fn handle_active_stopped(&mut self) {
         self.shared.active.send_replace(false);
         if let Some(active_iteration) = self.active_iteration.take() {
+            if let Some(predecessor) = active_iteration.as_predecessor() {
+                self.last_good = predecessor.last_good().await;
+            }
             active_iteration.tear_down(StopMode::Release).await;
         }
         let was_stable = self

@@ -21,6 +21,7 @@ use std::fmt::Display;
 use haptic_store::RawKey;
 pub(super) use recovery::Recovery;
 pub(super) use resume::last_accepted;
+pub use resume::stored_decisions;
 pub(super) use writer::Writer;
 
 use crate::{accepted::Section, cluster::config::watch::ConfigName};

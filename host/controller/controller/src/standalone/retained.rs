@@ -18,7 +18,7 @@ use haptic_stages::{
 use haptic_util::AtomicFile;
 use tokio::{fs, sync::watch, task::spawn_blocking, time::Instant};
 
-use crate::accepted::{self, ConfigSource, Index, Restored, RetainedConfigWriter, Storage};
+use crate::accepted::{self, ConfigSource, Index, Restored, RetainedConfigWriter, Section, Storage};
 
 const INDEX_FILE: &str = "index.v1.json";
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -26,9 +26,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct RetainedDirectory {
     path: PathBuf,
     index: Index,
-    /// Whether the index existed at the start, but could not be read.
+    /// Whether the index could not be read at the start, or was missing beside its parts.
     is_damaged: bool,
-    modules: Arc<Modules>,
 }
 
 pub(super) struct Writer {
@@ -41,29 +40,29 @@ pub(super) struct Writer {
 }
 
 impl RetainedDirectory {
-    pub(super) async fn open(state_dir: &Path, modules: Arc<Modules>) -> Self {
+    pub(super) async fn open(state_dir: &Path) -> Self {
         let path = state_dir.join("retained");
         let index: io::Result<Index> = fs::read(path.join(INDEX_FILE))
             .await
             .and_then(|json| Ok(serde_json::from_slice(&json)?));
-        let error = index
-            .as_ref()
-            .err()
-            .filter(|error| error.kind() != io::ErrorKind::NotFound);
-        if let Some(error) = error {
-            tracing::warn!(%error, path = %path.display(), "cannot read the index of the retained configuration");
+
+        let mut is_damaged = false;
+        if let Err(error) = &index {
+            let first_part = path.join(&Section::LastGood.part_names()[0]);
+            is_damaged = error.kind() != io::ErrorKind::NotFound || fs::metadata(first_part).await.is_ok();
+            if is_damaged {
+                tracing::warn!(%error, path = %path.display(), "cannot read the index of the retained configuration");
+            }
         }
-        let is_damaged = error.is_some();
         Self {
             path,
             index: index.unwrap_or_default(),
             is_damaged,
-            modules,
         }
     }
 
-    /// Reads the accepted state, unless its configuration object is gone from `live`.
-    pub(super) async fn restore(&self, live: &ConfigObjects) -> Restored {
+    /// Reads the accepted state. If its configuration object is gone from `live`, only the owners of hosts remain.
+    pub(super) async fn restore(&self, live: &ConfigObjects, modules: Arc<Modules>) -> Restored {
         let damaged = |part: String| Restored {
             damaged: vec![part],
             ..Restored::default()
@@ -71,16 +70,42 @@ impl RetainedDirectory {
         if self.is_damaged {
             return damaged(INDEX_FILE.to_owned());
         }
-        let restored = accepted::restore(self, live.clone(), self.modules.clone())
+        let restored = accepted::restore(self, live.clone(), modules)
             .await
             .unwrap_or_else(|error| {
                 tracing::warn!(%error, path = %self.path.display(), "cannot read the retained configuration");
                 damaged(self.path.display().to_string())
             });
+
         let mut stored = restored.objects.iter().flat_map(|objects| &objects.configs);
         let exists = stored.all(|stored| live.configs.iter().any(|config| config.key() == stored.key()));
-        if exists { restored } else { Restored::default() }
+        // An upgrade is compared with the stored configuration under any name.
+        if exists || restored.last_good.rollback.has_tolerances {
+            return restored;
+        }
+        Restored {
+            objects: None,
+            last_good: restored.last_good.only_decisions(),
+            damaged: restored.damaged,
+        }
     }
+}
+
+/// Reads the owners of hosts and the skipped violations from a state directory. They are empty if it has none.
+///
+/// # Errors
+/// Fails if the state is damaged or cannot be read.
+pub async fn stored_decisions(state_dir: &Path) -> io::Result<LastGood> {
+    let directory = RetainedDirectory::open(state_dir).await;
+    let mut damaged = Vec::new();
+    let last_good = accepted::restore_last_good(&directory, &mut damaged).await?;
+    if directory.is_damaged || !damaged.is_empty() {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the retained configuration is damaged",
+        ));
+    }
+    Ok(last_good.only_decisions())
 }
 
 impl Storage for RetainedDirectory {
@@ -92,9 +117,10 @@ impl Storage for RetainedDirectory {
 
     async fn put_index(&mut self, index: Index) -> io::Result<()> {
         if let Err(error) = self.put_part(INDEX_FILE, &serde_json::to_vec(&index)?).await {
-            // The old index must not stay valid, and removing it works on a full disk.
-            let _ = fs::remove_file(self.path.join(INDEX_FILE)).await;
-            self.index = Index::default();
+            // An outdated configuration must not be restored. Removing a file needs no space.
+            if index.parts.get(&Section::Config) != self.index.parts.get(&Section::Config) {
+                let _ = fs::remove_file(self.path.join(&Section::Config.part_names()[0])).await;
+            }
             return Err(error);
         }
         self.index = index;
@@ -124,10 +150,11 @@ impl Writer {
     pub(super) fn new(
         bus: &EventBus,
         directory: RetainedDirectory,
+        modules: Arc<Modules>,
         config: watch::Receiver<Arc<ConfigSource>>,
     ) -> Self {
         let events = bus.subscribe("RetainedConfig", &[EventKind::TemplateRendered]);
-        let retained_config = RetainedConfigWriter::new(directory.modules.clone());
+        let retained_config = RetainedConfigWriter::new(modules);
         Self {
             directory,
             retained_config,

@@ -98,11 +98,12 @@ pub fn causes_of_failure(
     if search.is_over_budget() {
         return Vec::new();
     }
-    output.rejected(&[PluginReport {
+    let report = PluginReport {
         errors,
         failure: None,
         ..report.clone()
-    }])
+    };
+    output.rejected_units(&report)
 }
 
 fn may_fail_on_content(report: &PluginReport) -> bool {

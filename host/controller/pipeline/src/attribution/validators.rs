@@ -7,14 +7,14 @@
 use std::{borrow::Cow, sync::Arc};
 
 use haptic_model::{
-    Entries, EntryPart, FileSet, Finding, FindingCode, ROUTES_PATH, Rendered, Severity,
+    CONFIG_PATH, Entries, EntryPart, FileSet, Finding, FindingCode, ObjectRef, ROUTES_PATH, Rendered, Severity,
     traits::{Diagnostic, FailurePolicy, PluginFailureKind, PluginReport},
 };
 use haptic_plugin_loader::request_checks::without_checks;
-use haptic_render::{Renderer, entry_content};
+use haptic_render::{Quarantined, Renderer, entry_content, server_content};
 use haptic_util::truncate;
 
-use super::{LineSource, MAX_QUOTED_BYTES, text_at, units::attribute};
+use super::{LineSource, MAX_QUOTED_BYTES, sections::ConfigSections, text_at, units::attribute};
 use crate::{
     quarantine::RejectedUnit,
     redact::{redacted, withheld},
@@ -37,6 +37,13 @@ pub fn diagnostic_path<'a>(report: &'a PluginReport, diagnostic: &'a Diagnostic)
     } else {
         &diagnostic.path
     }
+}
+
+/// Returns the message of a diagnostic without the credentials that it may quote.
+pub(crate) fn displayed_message(report: &PluginReport, diagnostic: &Diagnostic, sensitive: &FileSet) -> String {
+    let path = diagnostic_path(report, diagnostic);
+    let replacement = withheld(&format!("{path} {} {}", report.path, diagnostic.message), sensitive);
+    replacement.unwrap_or_else(|| redacted(&diagnostic.message).into_owned())
 }
 
 impl<'a> ValidatedOutput<'a> {
@@ -67,8 +74,7 @@ impl<'a> ValidatedOutput<'a> {
     pub fn findings(self, report: &PluginReport) -> Vec<Finding> {
         let mut findings = Vec::new();
         if !(report.errors.is_empty() && report.warnings.is_empty()) {
-            let sensitive = self.rendered.files.iter().filter(|(_, file)| file.sensitive);
-            let sensitive: FileSet = sensitive.map(|(path, file)| (path.clone(), file.clone())).collect();
+            let sensitive = self.sensitive_files();
             for (diagnostics, severity) in [(&report.errors, Severity::Error), (&report.warnings, Severity::Warning)] {
                 findings.extend(diagnostics.iter().map(|diagnostic| Finding {
                     severity,
@@ -94,12 +100,29 @@ impl<'a> ValidatedOutput<'a> {
     ///
     /// A plugin that traps or times out may be broken for every input, so only an input over its size limit counts as an
     /// error of the file.
-    pub(crate) fn rejected(self, reports: &[PluginReport]) -> Vec<RejectedUnit> {
+    pub(crate) fn rejected(self, reports: &[PluginReport], excluded: &Quarantined) -> Vec<RejectedUnit> {
+        let sections = ConfigSections::new(self.rendered);
         let mut rejected = Vec::new();
         for report in reports.iter().filter(|report| report.is_blocking()) {
             let findings = self.findings(report);
             for (error, finding) in report.errors.iter().zip(&findings) {
-                rejected.extend(self.rejection(diagnostic_path(report, error), error, finding));
+                let path = diagnostic_path(report, error);
+                let mut servers = Vec::new();
+                if path == CONFIG_PATH {
+                    servers = self.server_rejections(&sections, error.line, finding);
+                }
+
+                // If skipping them had no effect, the error does not come from an endpoint.
+                servers.retain(|server| {
+                    server
+                        .file
+                        .as_ref()
+                        .is_some_and(|file| !excluded.files.contains_key(file))
+                });
+                if servers.is_empty() {
+                    rejected.extend(self.rejection(path, error, finding));
+                }
+                rejected.extend(servers);
             }
             let too_large = report
                 .failure
@@ -110,6 +133,15 @@ impl<'a> ValidatedOutput<'a> {
             }
         }
         rejected
+    }
+
+    /// Returns the content to exclude for errors that name a unit as a whole, and not one of its servers.
+    pub(crate) fn rejected_units(self, report: &PluginReport) -> Vec<RejectedUnit> {
+        let findings = self.findings(report);
+        let errors = report.errors.iter().zip(&findings);
+        errors
+            .filter_map(|(error, finding)| self.rejection(diagnostic_path(report, error), error, finding))
+            .collect()
     }
 
     /// Returns the routes with errors in `reports`, each with its exclusion.
@@ -154,10 +186,27 @@ impl<'a> ValidatedOutput<'a> {
         })
     }
 
-    fn finding(self, report: &PluginReport, diagnostic: &Diagnostic, sensitive: &FileSet) -> Finding {
+    pub(crate) fn sensitive_files(self) -> FileSet {
+        let sensitive = self.rendered.files.iter().filter(|(_, file)| file.sensitive);
+        sensitive.map(|(path, file)| (path.clone(), file.clone())).collect()
+    }
+
+    /// Returns the object that has written the text of a diagnostic.
+    pub(crate) fn object_at(self, path: &str, diagnostic: &Diagnostic) -> Option<ObjectRef> {
+        match self.part_at(path, diagnostic) {
+            Some((_, part)) => part.origin.object.clone(),
+            None => self
+                .rendered
+                .sources
+                .origin(path, diagnostic.line.max(1))?
+                .object
+                .clone(),
+        }
+    }
+
+    pub(crate) fn finding(self, report: &PluginReport, diagnostic: &Diagnostic, sensitive: &FileSet) -> Finding {
         let path = diagnostic_path(report, diagnostic);
-        let replacement = withheld(&format!("{path} {} {}", report.path, diagnostic.message), sensitive);
-        let text = replacement.map_or_else(|| redacted(&diagnostic.message), Cow::Owned);
+        let text = displayed_message(report, diagnostic, sensitive);
         let finding = Finding {
             rule: diagnostic.rule().map(Arc::from),
             ..Finding::error(
@@ -172,6 +221,29 @@ impl<'a> ValidatedOutput<'a> {
         let part = self.part_at(path, diagnostic);
         source.origin = part.as_ref().map(|(_, part)| &part.origin).or(source.origin);
         source.annotate(finding, diagnostic.column)
+    }
+
+    /// Returns the exclusions of the servers that may cause an error in a line of haproxy.cfg. An endpoint must cost no
+    /// other backend, so they are tried before the line's unit.
+    fn server_rejections(self, sections: &ConfigSections<'_>, line: u32, finding: &Finding) -> Vec<RejectedUnit> {
+        let Some(section) = sections.find(line) else {
+            return Vec::new();
+        };
+
+        let unit = self
+            .rendered
+            .sources
+            .origin(CONFIG_PATH, line)
+            .and_then(|origin| origin.unit.clone());
+        let unit = unit.unwrap_or_else(|| section.to_string().into());
+        let rejection = |server| RejectedUnit {
+            unit: Arc::clone(&unit),
+            object: finding.object.clone(),
+            finding: finding.clone(),
+            file: Some(server_content(&section.name, server)),
+            output: None,
+        };
+        section.servers_at(line).map(rejection).collect()
     }
 
     fn rejection(self, path: &str, error: &Diagnostic, finding: &Finding) -> Option<RejectedUnit> {

@@ -4,6 +4,7 @@
 //! repair, and a configuration that no pod has loaded would block its rollback.
 
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -63,9 +64,11 @@ struct Losses<'a> {
     skipped: Vec<&'a Finding>,
     /// The routes of each owner that has a closed one.
     closed: BTreeMap<Owner, RouteCounts>,
+    /// The routes of all owners, if the candidate has a new finding.
+    routes: BTreeMap<Owner, RouteCounts>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct RouteCounts {
     open: usize,
     closed: usize,
@@ -98,9 +101,11 @@ pub(super) fn check(
         output: candidate.output,
         skipped: skipped(candidate.output),
         closed: BTreeMap::new(),
+        routes: BTreeMap::new(),
     };
     if !new_findings.is_empty() {
-        losses.closed = count_routes(&lister, candidate);
+        losses.routes = count_routes(&lister, candidate);
+        losses.closed.clone_from(&losses.routes);
         losses.closed.retain(|_, counts| counts.closed > 0);
     }
 
@@ -252,15 +257,27 @@ impl Losses<'_> {
             .chain(rejections)
             .map(|finding| &finding.object)
             .collect();
-        self.skipped
-            .retain(|finding| !failed.contains(&finding.object) && !unprotected.contains(&finding.object));
-
         self.closed.retain(|owner, _| !unprotected.contains(owner));
-        if !self.closed.is_empty() {
-            let before = count_routes(lister, other);
-            self.closed
-                .retain(|owner, counts| before.get(owner).is_some_and(|before| before.open > counts.open));
-        }
+        let before = LazyCell::new(|| count_routes(lister, other));
+        let has_fewer_routes = |owner: &Owner| {
+            let open = self.routes.get(owner).map_or(0, |counts| counts.open);
+            !self.routes.is_empty() && before.get(owner).is_some_and(|before| before.open > open)
+        };
+
+        // An object with one skipped route or server may have others that are served.
+        let known_files: BTreeSet<_> = other.output.rejected.iter().map(|rejected| &rejected.file).collect();
+        let rejections = self.output.rejected.iter();
+        let further_losses: BTreeSet<_> = rejections
+            .filter(|rejected| rejected.finding.code == FindingCode::RefusedByValidator)
+            .filter(|rejected| !known_files.contains(&rejected.file))
+            .filter(|rejected| rejected.is_server() || has_fewer_routes(&rejected.object))
+            .map(|rejected| &rejected.finding)
+            .collect();
+        self.skipped.retain(|finding| {
+            let had_error = failed.contains(&finding.object) && !further_losses.contains(finding);
+            !had_error && !unprotected.contains(&finding.object)
+        });
+        self.closed.retain(|owner, _| has_fewer_routes(owner));
     }
 
     /// Returns the errors for the first objects that `is_protected`, with the likely causes of closed routes.

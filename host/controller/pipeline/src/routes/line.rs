@@ -10,6 +10,7 @@ use route_list::{Action, Certificate, DeclaredRoute, HttpsUse, Line, Route, Tls}
 
 use super::{
     declarations::{Declaration, Owner},
+    host_owners::HostOwners,
     metadata::ObjectFacts,
 };
 use crate::{lookups::certificates::Certificates, quarantine::RejectedUnit};
@@ -27,6 +28,8 @@ pub struct RouteLine {
     /// `None` for a route that is in no map.
     declaration: Option<Arc<Declaration>>,
     presented: PresentedCertificates,
+    /// The owner of its host, if it is a guest there.
+    host_namespace: Option<Arc<str>>,
 }
 
 /// The digests of the certificates for a route's host, and whether they are the default ones.
@@ -38,10 +41,12 @@ impl RouteLine {
         facts: Option<Arc<ObjectFacts>>,
         declared: Arc<DeclaredRoute>,
         declaration: Option<Arc<Declaration>>,
+        host_namespace: Option<Arc<str>>,
         certificates: &mut Certificates<'_>,
     ) -> Self {
         let line = Line {
             owner: facts.as_ref().map(|facts| &facts.owner),
+            host_namespace: host_namespace.as_deref(),
             tls: tls(&declared, certificates),
             route: &declared.route,
         };
@@ -58,16 +63,18 @@ impl RouteLine {
             declared,
             declaration,
             presented,
+            host_namespace,
         }
     }
 
-    /// Returns the line of the same route in a render with other certificates.
-    pub(super) fn with_certificates(&self, certificates: &mut Certificates<'_>) -> Self {
+    /// Returns the line of the same route in a render with other certificates or owners of hosts.
+    pub(super) fn refreshed(&self, host_owners: &HostOwners, certificates: &mut Certificates<'_>) -> Self {
         Self::new(
             &self.owner,
             self.facts.clone(),
             Arc::clone(&self.declared),
             self.declaration.clone(),
+            host_owners.host_of(self.object(), &self.declared.route).cloned(),
             certificates,
         )
     }
@@ -83,6 +90,7 @@ impl RouteLine {
             self.facts.clone(),
             Arc::new(declared),
             self.declaration.clone(),
+            self.host_namespace.clone(),
             certificates,
         )
     }
@@ -113,6 +121,10 @@ impl RouteLine {
         presented_certificates(&self.declared, certificates) != self.presented
     }
 
+    pub(super) fn has_other_host_owner(&self, host_owners: &HostOwners) -> bool {
+        host_owners.host_of(self.object(), &self.declared.route) != self.host_namespace.as_ref()
+    }
+
     pub fn object(&self) -> Option<&ObjectRef> {
         self.owner.object.as_ref()
     }
@@ -131,6 +143,11 @@ impl RouteLine {
 
     pub(super) fn host_and_path(&self) -> (&str, &str) {
         (self.host(), &self.declared.route.matching.path)
+    }
+
+    /// Returns the match as exceptions name it, such as `prefix /admin with method POST`.
+    pub(crate) fn match_text(&self) -> String {
+        self.declared.route.matching.to_string()
     }
 
     /// Returns the host and the match in a few words.

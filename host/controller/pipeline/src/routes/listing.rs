@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::{
     declarations::{self, Declaration, Declarations, Owner},
     file::{OversizedOwner, RouteFile},
+    host_owners::HostOwners,
     input::InputEntry,
     line::RouteLine,
     metadata::{Namespace, ObjectFacts},
@@ -56,6 +57,7 @@ struct OwnerIndex {
     /// The declarations whose keys an older object holds.
     lost: Declarations,
     namespaces: HashMap<Arc<str>, Arc<Object>>,
+    host_owners: HostOwners,
 }
 
 #[derive(Default)]
@@ -94,22 +96,27 @@ impl Listing {
         changed.extend(index.update_facts(with_new_objects, &sources, options, snapshot));
 
         let mut certificates = Certificates::new(rendered);
+        let has_new_host_owners = index.host_owners.update(rendered);
         index.read_lines(&changed, &sources, options, lookups, &mut certificates);
         let has_new_certificates = earlier_render.is_some_and(|earlier| certificates_differ(earlier, rendered));
-        if has_new_certificates {
+        let may_have_outdated_lines = has_new_certificates || has_new_host_owners;
+        if may_have_outdated_lines {
             for line in index.owners.values_mut().flat_map(|routes| &mut routes.lines) {
-                if line.has_other_certificates(&mut certificates) {
-                    *line = Arc::new(line.with_certificates(&mut certificates));
+                if (has_new_certificates && line.has_other_certificates(&mut certificates))
+                    || (has_new_host_owners && line.has_other_host_owner(&index.host_owners))
+                {
+                    *line = Arc::new(line.refreshed(&index.host_owners, &mut certificates));
                 }
             }
         }
 
         let context = sources.context_digest(rendered);
         let file = match previous.map(|previous| previous.file) {
-            Some(file) if changed.is_empty() && !has_new_certificates && file.context == context => file,
+            Some(file) if changed.is_empty() && !may_have_outdated_lines && file.context == context => file,
             earlier => {
                 let configuration = Arc::default();
-                let line = |route| RouteLine::new(&configuration, None, Arc::clone(route), None, &mut certificates);
+                let line =
+                    |route| RouteLine::new(&configuration, None, Arc::clone(route), None, None, &mut certificates);
                 let mut lines: Vec<_> = sources.routes.iter().map(line).map(Arc::new).collect();
                 let oversized = index.oversized(options.max_bytes);
                 lines.reserve(
@@ -380,11 +387,16 @@ impl OwnerIndex {
                 continue;
             };
             let declaration = Some(Arc::clone(&entry.declaration));
+            let host_namespace = self
+                .host_owners
+                .host_of(entry.owner.object.as_ref(), &route.route)
+                .cloned();
             let line = RouteLine::new(
                 &entry.owner,
                 routes.facts.clone(),
                 Arc::new(route),
                 declaration,
+                host_namespace,
                 certificates,
             );
             routes.bytes += line.text.len() as u64;

@@ -6,10 +6,16 @@
 
 use std::{collections::BTreeSet, fmt::Write as _, sync::Arc};
 
-use haptic_model::{CHANGED_ROUTES_PATH, File, FileKind, FilePath, FileSet, ROUTES_PATH, traits::PluginReport};
+use haptic_model::{
+    CHANGED_ROUTES_PATH, File, FileKind, FilePath, FileSet, ROUTES_PATH,
+    traits::{Now, PluginReport},
+};
 use parking_lot::Mutex;
 
-use super::violations::{Outcome, Tolerance, Violation};
+use super::{
+    Tolerance,
+    admitted::{AdmittedViolation, AdmittedViolations},
+};
 use crate::{
     attribution::validators::ValidatedOutput,
     routes::{LineChange, RouteFile, RouteLine, compare, hash_host},
@@ -28,25 +34,12 @@ struct ValidatedList {
     lines: Arc<[Arc<RouteLine>]>,
     hosts_with_findings: BTreeSet<String>,
     /// The violations of routes that were not rejected.
-    admitted: Vec<Arc<Violation>>,
+    admitted: Arc<AdmittedViolations>,
     /// The validators that have reported a route without a mark. Nothing is carried over for them.
     readers_of_all: BTreeSet<Arc<str>>,
 }
 
-/// Moves the errors that block nothing from the reports to `tolerance`.
-pub(crate) fn apply_modes(reports: &mut [PluginReport], output: ValidatedOutput<'_>, tolerance: &mut Tolerance) {
-    tolerance.warnings.clear();
-    for report in reports {
-        let findings = output.findings(report);
-        for (error, finding) in std::mem::take(&mut report.errors).into_iter().zip(findings) {
-            if tolerance.add(&Arc::new(Violation::new(report, &error, finding, output))) {
-                report.errors.push(error);
-            }
-        }
-    }
-}
-
-fn host(violation: &Violation) -> Option<&str> {
+fn host(violation: &AdmittedViolation) -> Option<&str> {
     violation.route.as_deref().map(RouteLine::host)
 }
 
@@ -63,28 +56,18 @@ impl ChangeTracker {
         call: impl FnOnce(&FileSet) -> Vec<PluginReport>,
     ) -> Vec<PluginReport> {
         let last = self.last.lock().clone();
-        let marked = last.as_ref().map(|last| last.marked_hosts(list, tolerance));
+        let marked = last.as_ref().map(|last| last.marked_hosts(list, tolerance.now()));
         let changes = marked.as_ref().and_then(|hosts| changes_file(list, hosts));
         let marked = marked.filter(|_| changes.is_some());
         let mut reports = match changes {
             Some(changes) => call(&files.update(changes.path.clone(), changes)),
             None => call(files),
         };
-        apply_modes(&mut reports, output, tolerance);
+        tolerance.apply_to_output(&mut reports, output);
 
         let mut readers_of_all = last.as_ref().map_or_default(|last| last.readers_of_all.clone());
         if let Some((last, marked)) = last.as_ref().zip(marked) {
-            let is_unmarked = |violation: &Violation| host(violation).is_some_and(|host| !marked.contains(host));
-            let unexpected = tolerance
-                .warnings
-                .iter()
-                .filter(|(violation, _)| is_unmarked(violation));
-            readers_of_all.extend(unexpected.map(|(violation, _)| Arc::clone(&violation.plugin)));
-            for violation in &last.admitted {
-                if is_unmarked(violation) && !readers_of_all.contains(&violation.plugin) {
-                    tolerance.add(violation);
-                }
-            }
+            tolerance.in_routes = last.carry_over(&tolerance.in_routes, &marked, &mut readers_of_all);
         }
 
         if reports.iter().all(|report| report.failure.is_none()) {
@@ -116,23 +99,39 @@ impl ValidatedList {
             hosts_with_findings.insert(list.line(diagnostic.line)?.host().to_owned());
         }
 
-        let mut admitted = Vec::new();
-        for (violation, _) in &tolerance.warnings {
-            if violation.route.is_some() {
-                admitted.push(Arc::clone(violation));
-            } else if violation.is_about_list {
-                return None;
-            }
+        if tolerance.admits_list_error() {
+            return None;
         }
         Some(Self {
             lines: Arc::clone(&list.lines),
             hosts_with_findings,
-            admitted,
+            admitted: Arc::clone(&tolerance.in_routes),
             readers_of_all,
         })
     }
 
-    fn marked_hosts<'a>(&'a self, list: &'a RouteFile, tolerance: &Tolerance) -> BTreeSet<&'a str> {
+    /// Returns the violations that the validators have `reported` now, and the earlier ones of the unmarked hosts.
+    fn carry_over(
+        &self,
+        reported: &AdmittedViolations,
+        marked: &BTreeSet<&str>,
+        readers_of_all: &mut BTreeSet<Arc<str>>,
+    ) -> Arc<AdmittedViolations> {
+        let is_unmarked = |violation: &AdmittedViolation| host(violation).is_some_and(|host| !marked.contains(host));
+        let unexpected = reported.all.iter().filter(|violation| is_unmarked(violation));
+        readers_of_all.extend(unexpected.map(|violation| Arc::clone(&violation.plugin)));
+
+        let had_violation = |host: &&str| self.admitted.host_hashes.contains(&hash_host(host));
+        if reported.all.is_empty() && readers_of_all.is_empty() && !marked.iter().any(had_violation) {
+            return Arc::clone(&self.admitted);
+        }
+
+        let earlier = self.admitted.all.iter();
+        let kept = earlier.filter(|violation| is_unmarked(violation) && !readers_of_all.contains(&violation.plugin));
+        Arc::new(kept.chain(&reported.all).cloned().collect())
+    }
+
+    fn marked_hosts<'a>(&'a self, list: &'a RouteFile, now: Now) -> BTreeSet<&'a str> {
         let mut hosts: BTreeSet<&str> = self.hosts_with_findings.iter().map(String::as_str).collect();
         if !Arc::ptr_eq(&self.lines, &list.lines) {
             compare(&self.lines, &list.lines, |change, line| {
@@ -142,12 +141,11 @@ impl ValidatedList {
             });
         }
 
-        // An exception may have ended.
-        let rejected = self
-            .admitted
-            .iter()
-            .filter(|violation| tolerance.outcome(violation) == Outcome::Rejected);
-        hosts.extend(rejected.filter_map(|violation| host(violation)));
+        let has_passed = |end: Option<Now>| end.is_some_and(|end| end <= now);
+        if has_passed(self.admitted.end) {
+            let ended = self.admitted.all.iter().filter(|violation| has_passed(violation.end()));
+            hosts.extend(ended.filter_map(|violation| host(violation)));
+        }
         hosts
     }
 }

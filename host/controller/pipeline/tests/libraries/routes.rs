@@ -1,8 +1,13 @@
 //! The route list, and what a validator's findings in it and in shared lines do.
 
 mod facts;
+mod history;
+mod hosts;
 mod modes;
 mod rejections;
+mod servers;
+
+use std::collections::BTreeSet;
 
 use haptic_admission::{Admission, AdmissionDecision, FreshObjects, Proposal};
 use haptic_http_sources::FirstFetches;
@@ -21,6 +26,7 @@ use haptic_pipeline::{
     routes::RouteLister,
     testing::{ScriptedChecker, passed},
 };
+use haptic_render::LastGood;
 use haptic_store::{RawChange, Read};
 
 use super::*;
@@ -170,17 +176,25 @@ impl Installation {
     }
 
     fn execute(&self) -> Output {
+        self.execute_at(Now(0))
+    }
+
+    fn execute_at(&self, now: Now) -> Output {
         let snapshot = self.0.store.lock().snapshot();
         self.0
             .pipeline
-            .execute(
-                &snapshot,
-                HAPROXY,
-                Exclusions::default(),
-                &mut self.0.memo.lock(),
-                Now(0),
-            )
+            .execute(&snapshot, HAPROXY, Exclusions::default(), &mut self.0.memo.lock(), now)
             .unwrap()
+    }
+
+    /// Returns the memo of a new process with the stored state of this one.
+    fn stored_memo(&self) -> Memo {
+        let stored = self.0.memo.lock().last_good().to_files();
+        Memo::restore(LastGood::from_files(stored, &BTreeSet::new()).unwrap())
+    }
+
+    fn delete(&self, object: &Value) {
+        self.change(&[RawChange::Delete(raw(object).key())]);
     }
 
     /// Returns the objects of the errors that deny a write.
@@ -189,26 +203,31 @@ impl Installation {
     }
 
     fn review_change(&self, resource: &str, object: &Value, change: RawChange) -> Vec<String> {
-        let active = ActiveConfig::new(self.0.clone());
-        let checker = ScriptedChecker::new([passed()]);
-        let admission = Admission::new(
-            active,
+        review_with(&self.admission(), resource, object, change)
+    }
+
+    fn admission(&self) -> Admission {
+        Admission::new(
+            ActiveConfig::new(self.0.clone()),
             Arc::default(),
-            checker,
+            ScriptedChecker::new([passed(), passed()]),
             WallClock::fixed(0),
             || HAPROXY,
             Arc::new(NoObjects),
-        );
-        let proposal = Proposal {
-            object: raw(object).reference(),
-            changes: vec![(resource.into(), change)],
-            lenient: None,
-        };
-        match admission.review(&[proposal], &Cancellation::new()).remove(0) {
-            AdmissionDecision::Allowed { .. } => Vec::new(),
-            AdmissionDecision::Denied { causes } => objects_with_errors(&causes),
-            AdmissionDecision::Undetermined(finding) => panic!("{finding}"),
-        }
+        )
+    }
+}
+
+fn review_with(admission: &Admission, resource: &str, object: &Value, change: RawChange) -> Vec<String> {
+    let proposal = Proposal {
+        object: raw(object).reference(),
+        changes: vec![(resource.into(), change)],
+        lenient: None,
+    };
+    match admission.review(&[proposal], &Cancellation::new()).remove(0) {
+        AdmissionDecision::Allowed { .. } => Vec::new(),
+        AdmissionDecision::Denied { causes } => objects_with_errors(&causes),
+        AdmissionDecision::Undetermined(finding) => panic!("{finding}"),
     }
 }
 

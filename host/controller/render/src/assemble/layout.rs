@@ -84,12 +84,18 @@ struct UnitVersions<'a> {
 // === impl Layout ===
 
 impl Layout {
-    pub(super) fn new(compiled: &Compiled, outcome: SessionOutput) -> Result<Self, RenderError> {
+    pub(super) fn new(
+        compiled: &Compiled,
+        outcome: SessionOutput,
+        quarantined: &crate::Quarantined,
+    ) -> Result<Self, RenderError> {
         let mut core = CoreSections::parse(compiled, &outcome)?;
+        let mut findings = Vec::new();
         for section in &mut core.sections {
             written::resolve_repeated_names(&mut section.lines);
+            findings.extend(written::skip_rejected_servers(section, quarantined));
         }
-        let mut findings = missing_pods::add_to_sections(compiled, &mut core);
+        findings.extend(missing_pods::add_to_sections(compiled, &mut core));
         for index in 0..core.sections.len() {
             if core.sections[index].lines.iter().any(Line::is_pod) {
                 cookies::add_to_section(&mut core, index);

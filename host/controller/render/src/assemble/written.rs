@@ -3,16 +3,19 @@
 use std::{collections::HashMap, net::SocketAddr, sync::Arc};
 
 use haptic_model::{
-    BackendRecord, Keyword, ProxyMode, ServerAddress, ServerRecord,
+    BackendRecord, Finding, Keyword, ProxyMode, ServerAddress, ServerRecord,
     servers::{ServerDefaults, is_server_setting, parse_keywords},
     syntax,
 };
 
 use super::{
-    core::{CoreSections, Line, LineKind},
+    core::{CoreSections, Line, LineKind, Section},
     selection::stable_keywords,
 };
-use crate::server::{NameConflict, numbered_name};
+use crate::{
+    Quarantined,
+    server::{NameConflict, numbered_name},
+};
 
 /// Returns a backend record for each section that has such servers. A server that a record cannot represent is treated
 /// as plain text, so changing it causes a reload.
@@ -66,6 +69,24 @@ pub(super) fn resolve_repeated_names(lines: &mut Vec<Line>) {
             }
         }
     }
+}
+
+/// Removes the servers that a validator has rejected, and returns a finding for each.
+pub(super) fn skip_rejected_servers(section: &mut Section, quarantined: &Quarantined) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if !quarantined.has_servers() {
+        return findings;
+    }
+
+    section.lines.retain(|line| {
+        let server = line.argument().filter(|_| line.kind != LineKind::Text);
+        let Some(finding) = server.and_then(|server| quarantined.server(&section.name, &server)) else {
+            return true;
+        };
+        findings.push(finding);
+        false
+    });
+    findings
 }
 
 /// Returns whether a backend record can represent the section: the HAProxy worker must be certain to have the backend,

@@ -64,7 +64,13 @@ impl Query {
             "key-count" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?
                 .len()
                 .into(),
-            "recall" => with(|session| session.memo.history.newest.decisions.get(name.as_str()).cloned())?.into(),
+            "recall" => with(|session| session.memo.history.newest.decisions.recall(name).cloned())?.into(),
+            "reservation" => with(|session| {
+                let memo = &session.memo;
+                let end = memo.history.newest.decisions.reservation_end(name, memo.now)?;
+                Some(jiff::Timestamp::from_second(end.0.try_into().ok()?).ok()?.to_string())
+            })?
+            .into(),
             "predates-decisions" => with(|session| session.memo.history.newest.predates_decisions)?.into(),
             "remains" => with(|session| {
                 let object = session.frame().object.clone()?;
@@ -78,6 +84,7 @@ impl Query {
                 let decision = Decision {
                     key: name.as_str().into(),
                     value,
+                    is_vacant: key.get(1).is_some_and(Value::is_true),
                 };
                 with(|session| session.frame().decision = Some(Box::new(decision)))?;
                 Value::from(())

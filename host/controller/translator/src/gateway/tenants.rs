@@ -18,7 +18,7 @@ use crate::{
         objects::{GatewayInput, Reference, items, read},
         permissions::{admits, with_wildcards},
     },
-    ingress::owners::OWNERS,
+    ingress::owners::{HostOwner, OWNERS},
 };
 
 const NEXT_STEP: &str = "use another host; the setting untrusted_tenants gives each host to one namespace";
@@ -100,15 +100,23 @@ pub(crate) fn may_serve(
     name: &str,
     namespace: &str,
 ) -> Result<bool> {
-    let Some(owner) = owner(translation, gateway, name, listener.shared)?.filter(|owner| owner != namespace) else {
+    let shared_owner = shared_owner(translation, name, listener.shared)?;
+    let reason = match shared_owner {
+        Some(owner) => (!owner.admits(namespace)).then(|| owner.reason()),
+        None => owner(translation, gateway, name, false)?
+            .filter(|owner| owner != namespace)
+            .map(|owner| format!("the namespace {owner} has that name")),
+    };
+    let Some(reason) = reason else {
         return wildcards::check_wide_route(translation, gateway, listener, name, namespace);
     };
+
     let subject = if name.is_empty() {
         "a route without a host name".to_owned()
     } else {
         format!("host {name}")
     };
-    let message = format!("{subject} is skipped, because the namespace {owner} has that name");
+    let message = format!("{subject} is skipped, because {reason}");
     translation.warn(&Finding::error(Reason::RouteConflict, message, NEXT_STEP).at("spec.hostnames"));
     Ok(false)
 }
@@ -143,14 +151,18 @@ pub(crate) fn competes_with_ingresses(
 
 /// Returns the namespace that owns a name. On the shared ports, the claims of Ingresses and other Gateways count too.
 fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bool) -> Result<Option<String>> {
-    let mut owner = None;
-    if is_shared && !name.is_empty() {
-        owner = OWNERS.first(translation, (name,))?.map(|owner| owner.namespace);
-    }
+    let owner = shared_owner(translation, name, is_shared)?.map(|owner| owner.namespace());
     Ok(owner.or(ClaimPhase::FINAL
         .for_gateway(gateway)
         .winning_claim(translation, name)?
         .map(|claim| claim.namespace)))
+}
+
+fn shared_owner(translation: &mut Translation, name: &str, is_shared: bool) -> Result<Option<HostOwner>> {
+    if !is_shared || name.is_empty() {
+        return Ok(None);
+    }
+    OWNERS.first(translation, (name,))
 }
 
 /// Returns whether a namespace differs from the Gateway's. The Gateway's own namespace is trusted with all requests.

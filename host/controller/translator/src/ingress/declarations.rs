@@ -15,7 +15,8 @@ use super::{
     Ingress, Spec,
     facts::NamespaceHosts,
     guards::{CloseCondition, IngressPathCloser, closed_routes},
-    owners, plan,
+    owners::{self, foreign::ForeignNames},
+    plan,
 };
 use crate::{
     annotations::unenforced::has_known_prefix,
@@ -34,11 +35,13 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     } = ingress;
     let isolation = Isolation::read(translation)?;
     let mut spec = Spec::read(&given_spec)?;
-    if isolation != Isolation::Off
-        && let Some(own) = owners::foreign::remove(translation, &metadata, &given_spec, &spec, isolation)?
-    {
-        spec = Spec::read(&own)?;
-        given_spec = own;
+    let mut foreign = ForeignNames::default();
+    if isolation != Isolation::Off {
+        foreign = ForeignNames::read(translation, &metadata, &spec)?;
+        if let Some(own) = owners::foreign::remove(translation, &foreign, &given_spec, &spec, isolation)? {
+            spec = Spec::read(&own)?;
+            given_spec = own;
+        }
     }
     let spec = &spec;
 
@@ -79,7 +82,7 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     let may_serve_unknown_hosts = has_options
         && isolation != Isolation::Strict
         && spec.has_default_backend()
-        && owners::may_use(translation, &metadata.namespace, "")?;
+        && owners::may_serve_unknown_hosts(translation, &metadata.namespace)?;
     let mut plan = plan::build(
         translation,
         metadata,
@@ -88,6 +91,9 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
         applied.context.take(),
         may_serve_unknown_hosts,
     )?;
+    if let Some(annotated) = &mut plan.annotated {
+        foreign.limit_implicit_routes(&mut annotated.routes);
+    }
     if applied.is_closed && plan.annotated.is_none() {
         closer.close(translation, CloseCondition::Now)?;
         translation.warn(&closed_routes());
@@ -122,7 +128,7 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
             routes.add_passthrough(spec, backend);
         }
     } else if allowed.passthrough && !applied.is_canary {
-        tls::claim_connections(translation, spec);
+        tls::claim_connections(translation, spec, &foreign.granted);
     }
 
     // These rules apply to every path, so an error in them fails the whole Ingress.

@@ -1,10 +1,13 @@
 //! Gives each host name on the ports of the Ingresses to one namespace. The empty name stands for rules without a host.
 //!
-//! Each Ingress [claims](claim) its names, [`decision`] selects their owners, and [`foreign`] removes the names of
-//! other namespaces from the Ingress.
+//! Each Ingress [claims](claim) its names, a [`contest`] selects their owners, [`decision`] publishes them, and
+//! [`foreign`] removes the names of other namespaces from the Ingress.
 
+mod contest;
 pub(crate) mod decision;
-pub(super) mod foreign;
+pub(crate) mod declared;
+pub(crate) mod foreign;
+mod tenure;
 #[cfg(test)]
 mod tests;
 
@@ -13,11 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 
+use self::declared::HostDeclaration;
 use super::{Ingress, Spec, parent_wildcard, redirects::www_counterpart, summary::SUMMARIES};
 use crate::{
     isolation::Isolation,
     options::{Options, is_on},
-    translation::{Collection, FIX_ANNOTATION, Finding, Metadata, Query, Result, Translation, to_text},
+    translation::{Collection, FIX_ANNOTATION, Finding, Metadata, Query, Reason, Result, Translation, to_text},
 };
 
 /// The annotation with the namespaces that may use the hosts of an Ingress too.
@@ -37,6 +41,9 @@ const SHARES: Collection<(String, String), Vec<String>> = Collection::new("_ingr
 /// The sorted names that each Ingress claims, by its namespace and name.
 pub(crate) const CLAIMED_HOSTS: Collection<(String, String), Vec<String>> = Collection::new("ingress-claimed-hosts");
 
+/// The hosts on which an Ingress has only paths that the operator grants its namespace, by its namespace and name.
+const GRANTED_HOSTS: Collection<(String, String), BTreeSet<String>> = Collection::new("_ingress-granted-hosts");
+
 /// The owner of each claimed name, by that name.
 pub(crate) const OWNERS: Collection<(String,), HostOwner> = Collection::new("ingress-host-owners");
 
@@ -49,7 +56,8 @@ const MAX_SHARES: usize = 256;
 #[serde(default)]
 pub(crate) struct Claim {
     namespace: String,
-    age: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created: Option<String>,
     kind: ClaimKind,
     /// Whether the Ingress has a certificate for the name.
     has_certificate: bool,
@@ -72,20 +80,42 @@ enum ClaimKind {
     /// Its default backend gets unknown hosts, unless another namespace has rules without a host.
     Fallback,
     Route,
+    /// It has only paths that the operator grants its namespace on any owner's host.
+    GrantedPaths,
+    /// The operator has named its owner. No object has this claim.
+    Declaration,
 }
 
 /// The namespaces that use a name.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct HostOwner {
-    pub(crate) namespace: String,
-    /// The other namespaces that claim the name and may use it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    guests: Vec<String>,
+    owners: BTreeSet<String>,
+    /// The namespaces that claim the name and may use it.
+    users: BTreeSet<String>,
+    /// The namespaces that claim granted paths on it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    path_guests: BTreeSet<String>,
     /// Whether a Gateway's `allowedRoutes` decide which routes have the name.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) admits_routes: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     has_certificate: bool,
+    #[serde(skip_serializing_if = "crate::is_default")]
+    state: HostState,
+}
+
+/// Why other namespaces cannot use a name.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum HostState {
+    #[default]
+    Served,
+    Declared,
+    /// Its owner may return until this time.
+    Reserved(String),
+    /// Nothing decides between these namespaces.
+    Contested(Vec<String>),
 }
 
 pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: Ingress) -> Result<()> {
@@ -98,7 +128,17 @@ pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: I
     let isolation = Isolation::read(translation)?;
     translation.spend_names(spec.count_certificate_hosts())?;
 
+    let changes_handshakes = options.client_ca().is_some();
     let mut claims = list_claims(&Claim::new(&metadata), &spec, options, isolation);
+    if !changes_handshakes && !spec.has_default_backend() {
+        let granted = granted_hosts(translation, &metadata.namespace, &spec)?;
+        for (_, claim) in claims.iter_mut().filter(|(name, _)| granted.contains(*name)) {
+            claim.kind = ClaimKind::GrantedPaths;
+        }
+        if !granted.is_empty() {
+            GRANTED_HOSTS.emit(translation, key, &granted);
+        }
+    }
     if let Some(accepted) = translation.get::<Option<BTreeSet<String>>>(Query::remains())? {
         for (name, claim) in &mut claims {
             claim.is_rejected = !accepted.contains(name) && !name.starts_with(CERTIFICATE_PREFIX);
@@ -119,6 +159,27 @@ pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: I
         .map(|(name, _)| name);
     CLAIMED_HOSTS.emit(translation, key, &names.collect::<Vec<_>>());
     Ok(())
+}
+
+/// Returns the hosts on which the operator grants a namespace all paths of an Ingress.
+fn granted_hosts(translation: &mut Translation, namespace: &str, spec: &Spec) -> Result<BTreeSet<String>> {
+    let mut paths = BTreeMap::<_, Vec<_>>::new();
+    for (host, path) in spec.host_paths() {
+        paths.entry(host).or_default().push(path.text());
+    }
+
+    let mut granted = BTreeSet::new();
+    for (host, paths) in paths {
+        // No declaration can grant the root, which most Ingresses have.
+        if paths.iter().any(|path| path == "/") {
+            continue;
+        }
+        let declaration = HostDeclaration::read(translation, host)?;
+        if paths.iter().all(|path| declaration.grants_path(namespace, path)) {
+            granted.insert(host.to_owned());
+        }
+    }
+    Ok(granted)
 }
 
 fn list_claims(plain: &Claim, spec: &Spec, options: Options, isolation: Isolation) -> BTreeMap<String, Claim> {
@@ -189,6 +250,11 @@ fn read_shares(translation: &mut Translation, metadata: &Metadata) -> Vec<String
     Vec::new()
 }
 
+/// Returns whether the operator grants a namespace a path on a host.
+pub(crate) fn is_granted(translation: &mut Translation, namespace: &str, host: &str, path: &str) -> bool {
+    HostDeclaration::read(translation, host).is_ok_and(|declaration| declaration.grants_path(namespace, path))
+}
+
 /// Returns whether a namespace may use a host that it has not claimed.
 pub(super) fn may_use(translation: &mut Translation, namespace: &str, host: &str) -> Result<bool> {
     let owner = match OWNERS.first(translation, (host,))? {
@@ -196,6 +262,21 @@ pub(super) fn may_use(translation: &mut Translation, namespace: &str, host: &str
         owner => owner,
     };
     Ok(owner.is_none_or(|owner| owner.admits(namespace)))
+}
+
+/// Returns whether the default backend of a namespace may get the requests for unknown hosts.
+pub(super) fn may_serve_unknown_hosts(translation: &mut Translation, namespace: &str) -> Result<bool> {
+    let Some(owner) = OWNERS.first(translation, ("",))? else {
+        return Ok(true);
+    };
+
+    let is_admitted = owner.admits(namespace);
+    if !is_admitted && matches!(owner.state, HostState::Contested(_)) {
+        let message = format!("the default backend gets no unknown hosts, because {}", owner.reason());
+        let finding = Finding::warning(Reason::RouteConflict, message, &owner.remedy(""));
+        translation.warn(&finding.at("spec.defaultBackend"));
+    }
+    Ok(is_admitted)
 }
 
 /// Returns whether a namespace may present a certificate for a name that it has not claimed.
@@ -210,7 +291,7 @@ pub(super) fn has_certificate(translation: &mut Translation, namespace: &str, ho
     let wildcard = certificate_name(&parent_wildcard(host), Isolation::read(translation)?);
     for name in [host, &wildcard] {
         let owner = OWNERS.first(translation, (name,))?;
-        if owner.is_some_and(|owner| owner.has_certificate && owner.admits(namespace)) {
+        if owner.is_some_and(|owner| owner.has_certificate && owner.admits_paths(namespace)) {
             return Ok(true);
         }
     }
@@ -223,21 +304,28 @@ impl Claim {
     fn new(metadata: &Metadata) -> Self {
         Self {
             namespace: metadata.namespace.clone(),
-            age: metadata.age(),
+            created: metadata.creation_time().map(str::to_owned),
             moves_from: metadata.annotation(MOVE_ANNOTATION).map(to_text),
             ..Self::default()
         }
     }
 
-    pub(crate) fn for_route(metadata: &Metadata) -> Self {
+    /// Returns the claim of a route to a host, or only to one path of it.
+    pub(crate) fn for_route(translation: &mut Translation, metadata: &Metadata, host: &str, path: &str) -> Self {
+        let kind = if !path.is_empty() && is_granted(translation, &metadata.namespace, host, path) {
+            ClaimKind::GrantedPaths
+        } else {
+            ClaimKind::Route
+        };
         Self {
-            kind: ClaimKind::Route,
+            kind,
             ..Self::new(metadata)
         }
     }
 
-    fn has_rules(&self) -> bool {
-        matches!(self.kind, ClaimKind::Paths | ClaimKind::Whole)
+    /// Returns whether it can make its namespace the owner or a guest of the name.
+    fn competes(&self) -> bool {
+        matches!(self.kind, ClaimKind::Paths | ClaimKind::Whole | ClaimKind::Route)
     }
 
     pub(crate) fn emit(&self, translation: &mut Translation, name: &str) {
@@ -252,6 +340,55 @@ impl Claim {
 
 impl HostOwner {
     pub(crate) fn admits(&self, namespace: &str) -> bool {
-        self.namespace == namespace || self.guests.iter().any(|guest| guest == namespace)
+        self.owners.contains(namespace) || self.users.contains(namespace)
+    }
+
+    /// Returns whether a namespace may use the name, or at least the paths that the operator grants it.
+    pub(crate) fn admits_paths(&self, namespace: &str) -> bool {
+        self.admits(namespace) || self.path_guests.contains(namespace)
+    }
+
+    /// Returns an owner, or an empty name if there is none.
+    pub(crate) fn namespace(&self) -> String {
+        self.owners.first().cloned().unwrap_or_default()
+    }
+
+    /// Returns why another namespace cannot use the name, as a clause.
+    pub(crate) fn reason(&self) -> String {
+        let owners = Vec::from_iter(self.owners.iter().take(2).map(String::as_str)).join(" and ");
+        match &self.state {
+            HostState::Served if owners.is_empty() => "its wildcard has no owner".to_owned(),
+            HostState::Served => format!("that name belongs to the namespace {owners}"),
+            HostState::Declared => format!("that name belongs to the namespace {owners} by the setting host_owners"),
+            HostState::Reserved(end) => format!("that name is reserved for the namespace {owners} until {end}"),
+            HostState::Contested(rivals) => {
+                format!(
+                    "the namespaces {} claim that name, and nothing decides who owns it",
+                    rivals.join(", ")
+                )
+            }
+        }
+    }
+
+    /// Returns what another namespace can do to get a host.
+    pub(crate) fn remedy(&self, host: &str) -> String {
+        let owner = self.owners.first().map_or("NAMESPACE", String::as_str);
+        match &self.state {
+            HostState::Contested(_) => {
+                format!("declare its owner in the settings, as in `host_owners: {{\"{host}\": {{owner: NAMESPACE}}}}`")
+            }
+            HostState::Declared => {
+                "use another host, or have this namespace added to its guests in host_owners".to_owned()
+            }
+            HostState::Reserved(_) => {
+                format!(
+                    "wait until then, add `{MOVE_ANNOTATION}: {owner}`, or declare the owner in the setting host_owners"
+                )
+            }
+            HostState::Served => format!(
+                "use another host, or have it shared by {SHARE_ANNOTATION} or the setting host_owners; to move it, add \
+                 `{MOVE_ANNOTATION}: {owner}`"
+            ),
+        }
     }
 }

@@ -6,7 +6,7 @@ use crate::translation::{Detail, Finding, Reason};
 use route_model::{Match, PathType, pattern, text};
 use serde_json::Value;
 
-use super::{Path, Spec, marks::HostMarks};
+use super::{Path, Spec, marks::HostMarks, target::is_challenge};
 use crate::options::{IgnoreCase, Options, is_on};
 
 pub(super) struct IngressPath<'a> {
@@ -49,7 +49,9 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
             continue;
         }
         for (index, path) in rule.paths().enumerate() {
-            let is_spread = options.is_some_and(|options| !is_on(options.use_regex)) && marks.is_regex(host);
+            let is_spread = options.is_some_and(|options| !is_on(options.use_regex))
+                && marks.is_regex(host)
+                && !is_challenge(&path.text());
             for (matching, yields) in if is_spread {
                 in_regex_mode(path)
             } else {
@@ -172,7 +174,14 @@ impl<'a> IngressPath<'a> {
         } else {
             PathType::Prefix
         };
-        self.matching = given.unwrap_or_else(|| match options {
+        // cert-manager's solvers had the type `ImplementationSpecific`. They need no other request, so rules can exempt them.
+        let is_solver = path.path_type != "Prefix" && is_challenge(&self.text);
+        let exact = is_solver.then(|| Match {
+            kind: PathType::Exact,
+            path: self.text.clone(),
+            ..Match::default()
+        });
+        self.matching = exact.or(given).unwrap_or_else(|| match options {
             Some(options) => matching(&self.text, path.path_type.as_str(), options),
             None => Match {
                 kind,

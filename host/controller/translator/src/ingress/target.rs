@@ -59,6 +59,14 @@ pub(crate) struct TargetSettings {
     pub(crate) hsts: String,
 }
 
+/// Returns whether a path is that of one ACME challenge, whose token has at least 128 bits.
+pub(super) fn is_challenge(path: &str) -> bool {
+    let token = path
+        .strip_prefix(CHALLENGE_PATH)
+        .and_then(|rest| rest.strip_prefix('/'));
+    token.is_some_and(|token| text::is_word(token, 22..=128, "_-"))
+}
+
 /// Returns a target without the names of its backends, which the templates choose, and its findings.
 pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>), String> {
     let options = input.options;
@@ -89,6 +97,15 @@ pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Fin
         policy.satisfy_any = false;
         policy.replace_path = Vec::new();
         policy.fixed_response = None;
+        if is_challenge(input.path.text) {
+            // These may change the path, so that a rule could not tell the route from any other.
+            policy.mirror = None;
+            for block in [&mut policy.server, &mut policy.location] {
+                if !block.may_deny() {
+                    *block = Block::default();
+                }
+            }
+        }
         let logins = own_checks
             .extract_if(.., |check| check.stage == CheckStage::Login)
             .flat_map(|login| login.check.headers);

@@ -9,9 +9,10 @@ use serde_json::{Value, json};
 use super::{Result, Translation, parse, without_nulls};
 
 /// The kinds of lookups that can be repeated without changing anything.
-const READS: [&str; 20] = [
+const READS: [&str; 21] = [
     "remains",
     "recall",
+    "reservation",
     "decide",
     "predates-decisions",
     "object-keys",
@@ -222,6 +223,16 @@ impl Translation<'_> {
     /// Records the unit's decision, which later renders and processes can recall.
     pub(crate) fn decide(&mut self, key: &str, value: &str) {
         self.value(Query::new("decide", key, json!([value])));
+    }
+
+    /// Records a decision that holds only until its reservation ends. The unit then runs again.
+    pub(crate) fn reserve(&mut self, key: &str, value: &str) {
+        self.value(Query::new("decide", key, json!([value, true])));
+    }
+
+    /// Returns when the reservation of a decision ends, which starts now unless it has one. `None` if it has ended.
+    pub(crate) fn reservation_end(&mut self, key: &str) -> Result<Option<String>> {
+        self.get(Query::new("reservation", key, json!([])))
     }
 
     /// Returns a decision of the last render. The unit does not run again when only that changes.

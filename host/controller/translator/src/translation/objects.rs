@@ -29,6 +29,10 @@ impl Metadata {
         format!("{}/{}", self.namespace, self.name)
     }
 
+    pub(crate) fn creation_time(&self) -> Option<&str> {
+        self.creation_timestamp.as_deref()
+    }
+
     /// Returns a text that sorts by age. An object without a timestamp is the newest.
     pub(crate) fn created(&self) -> &str {
         self.creation_timestamp.as_deref().unwrap_or("~")

@@ -49,6 +49,7 @@ pub(super) fn route(owner: &Type) -> Type {
         ("listener", listener),
         ("class", Text),
         ("host", Text),
+        ("hostNamespace", Text),
         ("protocol", Type::choice(["http", "grpc", "tls", "tcp"])),
         ("match", matching),
         ("action", action),
@@ -59,6 +60,7 @@ pub(super) fn route(owner: &Type) -> Type {
         ("rewrites", Type::choice(["path", "host"]).list()),
         ("options", options()),
         ("public", Boolean),
+        ("challenge", Boolean),
     ])
 }
 

@@ -72,8 +72,23 @@ fn only_a_challenge_may_be_open_also_while_its_service_is_missing() {
     route["action"] = "error".into();
     assert_eq!(violated_by_route(&route), ["certificate", "https-only", "login"]);
 
-    route["match"]["path"] = "/.well-known/acme-challenge/a".into();
+    let challenge = "/.well-known/acme-challenge/a";
+    route["match"] = json!({ "type": "exact", "path": challenge });
     assert_eq!(violated_by_route(&route), [""; 0]);
+
+    for (field, value) in [
+        ("match", json!({ "type": "prefix", "path": challenge })),
+        (
+            "match",
+            json!({ "type": "exact", "path": format!("{challenge}/../../../admin") }),
+        ),
+        ("match", json!({ "type": "exact", "path": format!("{challenge}%2F") })),
+        ("rewrites", json!(["path"])),
+    ] {
+        let mut disguised = route.clone();
+        disguised[field] = value;
+        assert_eq!(violated_by_route(&disguised), ["certificate", "https-only", "login"]);
+    }
 }
 
 #[test]

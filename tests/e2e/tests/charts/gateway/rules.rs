@@ -1,4 +1,4 @@
-//! No order of writes leaves a route open that violates a rule in `DenyNew`.
+//! No order of writes leaves a route open that violates a rule.
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{eventually, get, ingress};
@@ -23,10 +23,10 @@ async fn a_route_that_violates_a_rule_is_denied_or_skipped() -> Result<()> {
         { "name": "login", "expression": "!route.public", "message": "needs a login" },
         { "name": "team", "expression": "route.owner.name != 'old'", "message": "needs a team" },
     ]);
-    release.set(&json!({ "routeRules": { "rules": rules }, "gateway": { "service": { "enabled": false } } }));
+    let exceptions = json!([{ "object": format!("Ingress/{namespace}/old"), "host": "old.test", "match": "prefix /" }]);
+    release.set(&json!({ "routeRules": { "rules": rules, "exceptions": exceptions }, "gateway": { "service": { "enabled": false } } }));
     release.deploy(&chart("haptic"), &json!({}))?;
     let env = &release.env;
-    event(env, "Ingress", "old", "(rule login)").await;
 
     let pod = env.ready_pods(HAPROXIES, 1).await?.pop().context("no HAProxy pod")?;
     let wait_for_status = async |port: u16, host: &str, status: u16| -> Result<()> {

@@ -56,9 +56,9 @@ async fn a_tolerated_route_and_a_shared_host_survive_an_upgrade_and_a_rollback()
 
     // Only the tolerated violator gets its exception.
     let exceptions = list_exceptions(&release)?;
-    find_exception(&release, &exceptions, SKIPPED_BEFORE)?;
-    let exception = find_exception(&release, &exceptions, TOLERATED)?;
-    let values = json!({ "routeRules": { "exceptions": [exception] } });
+    let objects: Vec<_> = exceptions.iter().map(|exception| &exception["object"]).collect();
+    assert_eq!(objects, [&format!("Ingress/{}/{TOLERATED}", release.env.shop())]);
+    let values = json!({ "routeRules": { "exceptions": exceptions } });
     release.deploy(&chart("haptic"), &values)?;
     wait_until_deployed(&release).await?;
 
@@ -202,12 +202,4 @@ fn list_exceptions(release: &Release) -> Result<Vec<Value>> {
         .as_array()
         .cloned()
         .with_context(|| format!("the values have no exceptions: {fragment}"))
-}
-
-fn find_exception<'a>(release: &Release, exceptions: &'a [Value], name: &str) -> Result<&'a Value> {
-    let object = format!("Ingress/{}/{name}", release.env.shop());
-    exceptions
-        .iter()
-        .find(|exception| exception["object"] == object)
-        .with_context(|| format!("{object} is not in {exceptions:?}"))
 }

@@ -16,9 +16,10 @@ use crate::product::{
 };
 
 /// The CamelCase texts in the sources of findings that are not codes.
-const OTHER_WORDS: [&str; 9] = [
+const OTHER_WORDS: [&str; 10] = [
     "ConfigMap",
     "DaemonSet",
+    "DenyNew",
     "ExtensionRef",
     "GatewayClass",
     "IngressClass",

@@ -87,9 +87,17 @@ impl Reinitialization {
         let authority = self.active_iteration.as_ref()?.authority.clone();
         let mut updates = self.shared.config_updates.clone();
         let mut state = self.shared.config_state.subscribe();
+        let is_unchanged = async move {
+            let is_stored =
+                |live: &Option<Arc<ObservedConfig>>| live.as_ref().is_some_and(|live| live.is_equivalent(stored));
+            updates.wait_for(is_stored).await.ok();
+        };
         let Reload { reasons, snapshot } = tokio::select! {
             reload = authority.next() => reload,
-            _ = updates.wait_for(|live| live.as_ref().is_some_and(|live| live.is_equivalent(stored))) => return None,
+            () = is_unchanged => {
+                // The same configuration must pass again without what release 0.6 has tolerated.
+                return self.last_good.rollback.has_tolerances.then_some(Attempt::Live { last_good: None });
+            }
             _ = state.wait_for(|state| state.rejected.is_some()) => return None,
             () = sleep(VERDICT_TIMEOUT) => return None,
         };

@@ -2,12 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_kubernetes::ApiError;
-use haptic_pipeline::load_gate::Inheritance;
+use haptic_kubernetes::{Api, ApiError};
+use haptic_pipeline::load_gate::{Inheritance, LastGood};
+use haptic_status::config_state::ConfigOwner;
 use tokio::time::sleep;
 
 use crate::{
-    accepted::{Restored, restore},
+    accepted::{Restored, restore, restore_last_good},
     cluster::{
         config::watch::{ObservedConfig, credentials_secret_key},
         context::ProcessContext,
@@ -26,8 +27,8 @@ pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<Observ
     let Restored { objects, last_good, .. } = restored;
     let inheritance = Inheritance {
         last_good,
-        was_active: false,
         losses,
+        ..Inheritance::default()
     };
     let config = objects.as_ref().and_then(|objects| objects.configs.first().cloned());
     let Some((objects, config)) = objects.zip(config) else {
@@ -55,6 +56,23 @@ pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<Observ
         ..ObservedConfig::default()
     };
     (Some(Arc::new(observed)), inheritance)
+}
+
+/// Reads the owners of hosts and the skipped violations of an installed configuration. `None` if they are damaged.
+///
+/// # Errors
+/// Fails if the Secrets cannot be read.
+pub async fn stored_decisions(api: &Api, owner: &ConfigOwner) -> Result<Option<LastGood>, ApiError> {
+    let secrets = Secrets::new(api, owner);
+    let storage = AcceptedSecrets {
+        secrets: &secrets,
+        stored: &mut secrets.head().await?,
+    };
+
+    let mut damaged = Vec::new();
+    let last_good = restore_last_good(&storage, &mut damaged).await?;
+    let is_intact = damaged.is_empty() && !storage.stored.is_damaged;
+    Ok(is_intact.then(|| last_good.only_decisions()))
 }
 
 async fn read_with_retries(shared: &ProcessContext) -> Restored {

@@ -32,8 +32,7 @@ pub(crate) struct FirstLoader<'a> {
     pub bus: &'a Arc<EventBus>,
     pub gate: &'a LoadContext,
     pub findings: &'a SourceFindings,
-    /// `None` to start as if for the first time.
-    pub retained: Option<&'a RetainedDirectory>,
+    pub retained: &'a RetainedDirectory,
     pub stand_in_factory: StandInFactory,
 }
 
@@ -99,7 +98,9 @@ impl FirstLoader<'_> {
         loop {
             let scan = source.full_state();
             let live = ConfigObjects::select(cache.values().cloned());
-            let (earlier, inheritance) = self.resume(&live, &scan).await?;
+            let (earlier, mut inheritance) = self.resume(&live, &scan).await?;
+            // Without an earlier configuration, the load gate would not notice the routes that the end of the tolerances skips.
+            inheritance.keeps_tolerances = earlier.is_none();
             let LoadResult {
                 outcome,
                 awaits_modules,
@@ -161,17 +162,17 @@ impl FirstLoader<'_> {
         live: &ConfigObjects,
         scan: &Scan,
     ) -> Result<(Option<PassedConfig>, Inheritance), FeedError> {
-        let Some(retained) = self.retained else {
-            return Ok((None, Inheritance::default()));
-        };
-        let restored = retained.restore(live).await;
+        let restored = self.retained.restore(live, self.gate.loader.modules().clone()).await;
         let losses = restored.report_damage();
         let Restored { objects, last_good, .. } = restored;
-        let was_active = objects.as_ref().is_some_and(|stored| stored.is_same(live));
+        // The same configuration must pass again without what release 0.6 has tolerated.
+        let is_same = objects.as_ref().is_some_and(|stored| stored.is_same(live));
+        let was_active = is_same && !last_good.rollback.has_tolerances;
         let mut inheritance = Inheritance {
             last_good,
             was_active,
             losses,
+            ..Inheritance::default()
         };
         let Some(stored) = objects.filter(|_| !was_active) else {
             return Ok((None, inheritance));

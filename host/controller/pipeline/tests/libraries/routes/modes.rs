@@ -1,12 +1,10 @@
 //! The modes of rules, and rules about hosts.
 
-use std::{
-    collections::BTreeSet,
-    sync::atomic::{AtomicUsize, Ordering},
-};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use haptic_model::{CHANGED_ROUTES_PATH, Digest, RuleException, RuleModes, ValidatorRules, traits::Enforcement};
-use haptic_render::LastGood;
+use haptic_model::{
+    CHANGED_ROUTES_PATH, RuleException, RuleExceptions, RuleModes, ValidatorRules, ViolationScope, traits::Enforcement,
+};
 
 use super::*;
 
@@ -14,14 +12,15 @@ const NO_OBJECTS: [&str; 0] = [];
 
 /// A validator that reads only the changed routes, and has the rules that `modes` names.
 #[derive(Clone, Default)]
-struct NamedRules {
+pub(super) struct NamedRules {
     modes: RuleModes,
+    exceptions: Arc<RuleExceptions>,
     calls: Arc<AtomicUsize>,
     lines_read: Arc<AtomicUsize>,
 }
 
 impl NamedRules {
-    fn new(rules: &[(&str, Enforcement)]) -> Self {
+    pub(super) fn new(rules: &[(&str, Enforcement)]) -> Self {
         let by_rule = rules.iter().map(|(rule, mode)| ((*rule).to_owned(), *mode)).collect();
         Self {
             modes: RuleModes {
@@ -30,6 +29,25 @@ impl NamedRules {
             },
             ..Self::default()
         }
+    }
+
+    pub(super) fn except(self, scopes: impl IntoIterator<Item = ViolationScope>, end: Option<Now>) -> Self {
+        let exceptions = scopes.into_iter().enumerate().map(|(index, scope)| RuleException {
+            name: format!("exceptions[{index}]").into(),
+            scope,
+            end,
+        });
+        Self {
+            exceptions: Arc::new(RuleExceptions::new(exceptions.collect())),
+            ..self
+        }
+    }
+}
+
+pub(super) fn object_scope(object: &str) -> ViolationScope {
+    ViolationScope {
+        object: Some(object.to_owned()),
+        ..ViolationScope::default()
     }
 }
 
@@ -43,7 +61,7 @@ fn violates(rule: &str, route: &Value, all: &[(u32, Value)]) -> bool {
     let forwards = route["action"] == "forward";
     match rule {
         "login" => forwards && route["access"]["login"].is_null(),
-        "label" => owner["labels"]["public"].is_null(),
+        "label" | "renamed" => owner["labels"]["public"].is_null(),
         "namespace" => owner["namespace"] != "shop",
         "one-object" => all.iter().any(is_older_rival),
         "service" => route["backends"].to_string().contains(r#""service":"next""#),
@@ -96,8 +114,8 @@ impl OutputValidators for NamedRules {
     fn rules(&self) -> Vec<ValidatorRules> {
         vec![ValidatorRules {
             plugin: "rule".into(),
-            version: Digest::compute(format!("{:?}", self.modes.by_rule).as_bytes()),
             modes: self.modes.clone(),
+            exceptions: Arc::clone(&self.exceptions),
         }]
     }
 }
@@ -105,8 +123,7 @@ impl OutputValidators for NamedRules {
 impl Installation {
     /// Runs a new process with other rules, which has only the objects and the stored state of this one.
     fn restarted(&self, rules: NamedRules, now: Now) -> Output {
-        let stored = self.0.memo.lock().last_good().to_files();
-        let mut memo = Memo::restore(LastGood::from_files(stored, &BTreeSet::new()).unwrap());
+        let mut memo = self.stored_memo();
         let pipeline = Pipeline::new(
             self.0.pipeline.renderer.clone(),
             Arc::new(rules),
@@ -116,6 +133,20 @@ impl Installation {
         pipeline
             .execute(&snapshot, HAPROXY, Exclusions::default(), &mut memo, now)
             .unwrap()
+    }
+
+    /// Returns the exceptions that the objects need.
+    fn baseline(&self) -> Vec<ViolationScope> {
+        let snapshot = self.0.store.lock().snapshot();
+        let violations = self
+            .0
+            .pipeline
+            .violations(&snapshot, HAPROXY, &mut Memo::default(), Now(0));
+        violations
+            .unwrap()
+            .into_iter()
+            .map(|violation| violation.scope)
+            .collect()
     }
 }
 
@@ -139,17 +170,25 @@ fn routes_to(output: &Output, backend: &str) -> bool {
 }
 
 #[test]
-fn deny_new_tolerates_only_the_violations_of_its_start() {
-    let rules = NamedRules::new(&[("login", Enforcement::DenyNew), ("label", Enforcement::DenyNew)]);
-    let installation = Installation::new(rules.clone());
+fn a_baseline_admits_only_the_violations_that_it_was_written_for() {
+    let rules = NamedRules::new(&[("login", Enforcement::Enforce), ("label", Enforcement::Enforce)]);
     let guarded = labelled(http_route("guarded", "GET", None), "public");
     let policy = gateway_policy(json!({ "basicAuthSecret": "users" }));
-    installation.apply([ingress("old", "/old", &[]), gateway(8000), policy.clone(), guarded]);
+    let objects = [ingress("old", "/old", &[]), gateway(8000), policy.clone(), guarded];
+    let without_exceptions = Installation::new(rules.clone());
+    without_exceptions.apply(objects.clone());
+    let baseline = without_exceptions.baseline();
     assert_eq!(
-        violations(&installation.execute()),
-        ["Warning old label", "Warning old login"]
+        json!(baseline),
+        json!(["label", "login"].map(|rule| {
+            json!({ "rule": rule, "object": "Ingress/shop/old", "host": "shop.test", "match": "prefix /old" })
+        }))
     );
 
+    let installation = Installation::new(rules.except(baseline, None));
+    installation.apply(objects);
+    assert_eq!(violations(&installation.execute()), NO_OBJECTS);
+    assert_eq!(installation.baseline(), []);
     for (write, denied) in [
         (ingress("old", "/old", &[PASSWORD]), &[][..]),
         (labelled(ingress("old", "/old", &[]), "version"), &[]),
@@ -159,60 +198,80 @@ fn deny_new_tolerates_only_the_violations_of_its_start() {
         assert_eq!(installation.review("ingresses", &write), denied, "{write}");
     }
 
-    installation.change(&[RawChange::Delete(raw(&policy).key())]);
-    let expected = ["Error guarded login", "Warning old label", "Warning old login"];
+    installation.delete(&policy);
     let output = installation.execute();
-    assert_eq!(violations(&output), expected);
+    assert_eq!(violations(&output), ["Error guarded login"]);
     assert!(routes_to(&output, "shop_old_web"));
     assert_eq!(
         installation.review("ingresses", &labelled(ingress("new", "/new", &[PASSWORD]), "public")),
         NO_OBJECTS
     );
-    assert_eq!(violations(&installation.restarted(rules, Now(0))), expected);
-
-    // A change of the rules tolerates nothing that is skipped.
-    let changed = NamedRules::new(&[("login", Enforcement::DenyNew), ("label", Enforcement::Audit)]);
-    assert_eq!(violations(&installation.restarted(changed, Now(0))), expected);
 }
 
 #[test]
 fn each_rule_has_its_own_mode_and_an_exception_ends() {
-    let mut rules = NamedRules::new(&[("login", Enforcement::DenyNew), ("label", Enforcement::Audit)]);
-    rules.modes.exceptions.push(RuleException {
-        rule: "login".to_owned(),
-        object: "Ingress/shop/legacy".to_owned(),
-        end: Now(100),
-    });
+    let exception = ViolationScope {
+        rule: Some("login".to_owned()),
+        ..object_scope("Ingress/shop/legacy")
+    };
+    let rules = NamedRules::new(&[("login", Enforcement::Enforce), ("label", Enforcement::Audit)]);
+    let rules = rules.except([exception], Some(Now(100)));
     let installation = Installation::new(rules.clone());
-    installation.apply([ingress("legacy", "/legacy", &[])]);
+    installation.apply([on_host("legacy")]);
     installation.execute();
     installation.apply([labelled(ingress("open", "/open", &[]), "public")]);
-    assert_eq!(
-        violations(&installation.execute()),
-        ["Error open login", "Warning legacy label"]
-    );
+    let output = installation.execute();
+    assert_eq!(violations(&output), ["Error open login", "Warning legacy label"]);
+    assert_eq!(output.next_change, Some(Now(100)));
 
-    let snapshot = installation.0.store.lock().snapshot();
-    let mut memo = installation.0.memo.lock().clone();
-    let later = installation
-        .0
-        .pipeline
-        .execute(&snapshot, HAPROXY, Exclusions::default(), &mut memo, Now(100));
-    for output in [later.unwrap(), installation.restarted(rules, Now(100))] {
+    for output in [
+        installation.restarted(rules, Now(100)),
+        installation.execute_at(Now(100)),
+    ] {
         assert_eq!(violations(&output)[..2], ["Error legacy login", "Error open login"]);
+        let end_of_reservation = Now(100 + haptic_render::RESERVATION_SECONDS);
+        assert_eq!(output.next_change, Some(end_of_reservation));
     }
 }
 
 #[test]
-fn tolerated_violations_are_not_read_again() {
-    let rules = NamedRules::new(&[("login", Enforcement::DenyNew)]);
+fn an_exception_that_covers_nothing_gets_a_warning() {
+    let unused = |output: Output| -> Vec<String> {
+        let places = output.findings.iter().filter_map(|finding| finding.location.as_ref());
+        places
+            .map(|place| place.file.to_string())
+            .filter(|name| name.starts_with("exceptions"))
+            .collect()
+    };
+    let scopes = ["Ingress/shop/legacy", "Ingress/shop/misspelt"].map(object_scope);
+    let installation = Installation::new(NamedRules::new(&[("label", Enforcement::Enforce)]).except(scopes, None));
+    installation.apply([on_host("legacy")]);
+    assert_eq!(unused(installation.execute()), ["exceptions[1]"]);
+
+    installation.apply([labelled(on_host("other"), "public")]);
+    assert_eq!(unused(installation.execute()), ["exceptions[1]"]);
+
+    installation.apply([labelled(on_host("legacy"), "public")]);
+    assert_eq!(unused(installation.execute()), ["exceptions[0]", "exceptions[1]"]);
+}
+
+#[test]
+fn excepted_violations_are_not_read_again() {
+    let scopes = (0..50).map(|number| object_scope(&format!("Ingress/shop/site-{number}")));
+    let rules = NamedRules::new(&[("login", Enforcement::Enforce)]).except(scopes, None);
     let installation = Installation::new(rules.clone());
     installation.apply((0..50).map(|number| on_host(&format!("site-{number}"))));
-    installation.execute();
+    let first = installation.execute();
 
     rules.lines_read.store(0, Ordering::Relaxed);
     installation.apply([ingress("new", "/", &[PASSWORD])]);
-    assert_eq!(violations(&installation.execute()).len(), 50);
+    let output = installation.execute();
+    assert!(output.rejected.is_empty() && first.rejected.is_empty());
+    assert!(
+        output.findings.iter().all(|finding| finding.object.is_some()),
+        "{:?}",
+        output.findings
+    );
     assert_eq!(rules.lines_read.load(Ordering::Relaxed), 1);
 }
 
@@ -225,16 +284,18 @@ fn a_rejected_route_owns_no_host() {
     let mut rival = ingress("a-rival", "/rival", &[]);
     rival["metadata"]["namespace"] = "rival".into();
     rival["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z".into();
+    let mut own = ingress("own", "/", &[]);
+    own["metadata"]["creationTimestamp"] = "2021-01-01T00:00:00Z".into();
 
     for is_known_before in [false, true] {
         let installation = Installation::new(rules.clone());
         installation.apply([rival.clone()]);
         if is_known_before {
             installation.execute();
-            assert_eq!(installation.review("ingresses", &ingress("own", "/", &[])), NO_OBJECTS);
+            assert_eq!(installation.review("ingresses", &own), NO_OBJECTS);
         }
 
-        installation.apply([ingress("own", "/", &[])]);
+        installation.apply([own.clone()]);
         for _ in 0..3 {
             let output = installation.execute();
             assert_eq!(objects_with_errors(&output.findings), ["Ingress rival/a-rival"]);
@@ -280,11 +341,8 @@ fn the_rounds_do_not_grow_with_the_rivals_for_a_path() {
 
 #[test]
 fn verdicts_after_any_edits_equal_those_of_a_new_process() {
-    for (seed, mode) in [
-        (1, Enforcement::Enforce),
-        (2, Enforcement::Enforce),
-        (3, Enforcement::DenyNew),
-    ] {
+    let mode = Enforcement::Enforce;
+    for seed in 1..=3 {
         let rules = || NamedRules::new(&[("label", mode), ("one-object", mode), ("login", Enforcement::Audit)]);
         let installation = Installation::new(rules());
         let mut changes = random_changes(seed);

@@ -17,6 +17,7 @@ use crate::gateway::{
     objects::{GROUP, ListenerMode, ProtocolFamily, Reference, read},
     permissions::{admits, covers, is_name, with_wildcards},
     rule::{ListenerPort, RouteKind},
+    sharing::claims::has_granted_challenges,
     tenants,
 };
 
@@ -220,7 +221,10 @@ impl Route<'_> {
             } else {
                 &listener.host
             };
-            if tenants::may_serve(translation, &parent.gateway, listener, name, &self.metadata.namespace)? {
+            let namespace = &self.metadata.namespace;
+            if (listener.shared && has_granted_challenges(translation, namespace, name, self.spec))
+                || tenants::may_serve(translation, &parent.gateway, listener, name, namespace)?
+            {
                 owned.push(host);
             }
         }

@@ -21,7 +21,7 @@ use crate::{
     ingress::{
         Ingress,
         guards::has_restriction,
-        owners::{self, Claim},
+        owners::{self, Claim, HostOwner},
         summary::SUMMARIES,
     },
     policies::RESTRICTS_ACCESS,
@@ -91,13 +91,13 @@ pub(crate) struct IngressInput {
 /// so that routes and Ingresses compete for a host.
 pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let claim = Claim::for_route(&metadata);
     for name in parent_names(translation, &input)?
         .iter()
         .flat_map(|parent| &parent.names)
         .filter(|name| !name.is_empty())
     {
-        claim.emit(translation, claimed_host(name));
+        let host = claimed_host(name);
+        Claim::for_route(translation, &metadata, host, &name[host.len()..]).emit(translation, host);
     }
     Ok(())
 }
@@ -183,7 +183,18 @@ pub(super) fn claim_ingress_names(translation: &mut Translation, input: IngressI
         is_protected,
     } = input;
     let mut names = ingress_names(&spec, &options);
-    names.retain(|name| owner_against_ingress(translation, &metadata, name).is_none());
+    // The granted paths of an Ingress keep no host from a Gateway, but are served on the hosts that none has.
+    let mut with_granted_paths = Vec::new();
+    names.retain(|name| {
+        let owner = owner_against_ingress(translation, &metadata, name);
+        if owner
+            .as_ref()
+            .is_some_and(|owner| owner.admits_paths(&metadata.namespace))
+        {
+            with_granted_paths.push(name.clone());
+        }
+        owner.is_none()
+    });
     let object = format!("Ingress {}", metadata.id());
     let created = metadata.created().to_owned();
     let claim = HostClaim {
@@ -211,21 +222,26 @@ pub(super) fn claim_ingress_names(translation: &mut Translation, input: IngressI
             INGRESS_CERTIFICATES.insert(translation, (name,));
         }
     }
+    names.extend(with_granted_paths.into_iter().filter(|name| !name.is_empty()));
     INGRESS_NAMES.emit(translation, (metadata.id(),), &Vec::from_iter(names));
 }
 
-/// Returns the namespace that owns a name, unless an Ingress may use the name.
-pub(super) fn owner_against_ingress(translation: &mut Translation, ingress: &Metadata, name: &str) -> Option<String> {
-    let owner = owners::OWNERS.find(translation, (claimed_host(name),))?;
-    (!owner.admits(&ingress.namespace)).then_some(owner.namespace)
+/// Returns the owner of a name, unless an Ingress may use the name.
+pub(super) fn owner_against_ingress(
+    translation: &mut Translation,
+    ingress: &Metadata,
+    name: &str,
+) -> Option<HostOwner> {
+    let (host, path) = name.split_at(claimed_host(name).len());
+    let owner = owners::OWNERS.find(translation, (host,))?;
+    let is_admitted = owner.admits(&ingress.namespace)
+        || (!path.is_empty() && owners::is_granted(translation, &ingress.namespace, host, path));
+    (!is_admitted).then_some(owner)
 }
 
-/// Returns the namespace that owns a name, unless a route may use the name.
-pub(super) fn owner_against_route(translation: &mut Translation, route: &Metadata, name: &str) -> Option<String> {
-    let owner = owners::OWNERS
-        .find(translation, (claimed_host(name),))
-        .filter(|_| !name.is_empty())?;
-    (!owner.admits(&route.namespace) && !owner.admits_routes).then_some(owner.namespace)
+/// Returns the owner of a name, unless a route may use the name.
+pub(super) fn owner_against_route(translation: &mut Translation, route: &Metadata, name: &str) -> Option<HostOwner> {
+    owner_against_ingress(translation, route, name).filter(|owner| !name.is_empty() && !owner.admits_routes)
 }
 
 /// Returns the names of a route on each parent that has shared listeners for it. The empty name stands for all hosts.
@@ -234,14 +250,7 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
     let spec = &input.item["spec"];
     // The route's own unit reports fields of the wrong type.
     let hostnames: Vec<String> = read("spec.hostnames", &spec["hostnames"]).unwrap_or_default();
-    let challenges = challenge_paths(
-        items(&spec["rules"])
-            .iter()
-            .flat_map(|rule| match items(&rule["matches"]) {
-                [] => vec![&Value::Null],
-                matches => matches.iter().map(|matching| &matching["path"]["value"]).collect(),
-            }),
-    );
+    let challenges = route_challenges(spec);
     let mut parents = Vec::new();
     for given in items(&spec["parentRefs"]) {
         let Some(reference) = read::<Reference>("spec.parentRefs", given)
@@ -392,6 +401,23 @@ fn certified_names<'a>(spec: &'a Value, served: &'a BTreeSet<String>) -> BTreeSe
         );
     }
     names
+}
+
+/// Returns whether a route has only ACME challenges on a host, and the operator grants its namespace all of them.
+pub(crate) fn has_granted_challenges(translation: &mut Translation, namespace: &str, host: &str, spec: &Value) -> bool {
+    let challenges = route_challenges(spec);
+    let is_granted = |path: &&str| owners::is_granted(translation, namespace, host, path);
+    !challenges.is_empty() && !host.is_empty() && !host.starts_with('*') && challenges.iter().all(is_granted)
+}
+
+fn route_challenges(spec: &Value) -> Vec<&str> {
+    let paths = items(&spec["rules"])
+        .iter()
+        .flat_map(|rule| match items(&rule["matches"]) {
+            [] => vec![&Value::Null],
+            matches => matches.iter().map(|matching| &matching["path"]["value"]).collect(),
+        });
+    challenge_paths(paths)
 }
 
 /// Returns the paths if all of them are those of ACME challenges.

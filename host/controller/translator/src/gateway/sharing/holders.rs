@@ -17,7 +17,7 @@ use crate::{
         objects::GatewayInput,
         permissions::with_wildcards,
     },
-    ingress::owners::CLAIMED_HOSTS,
+    ingress::owners::{CLAIMED_HOSTS, foreign},
 };
 
 /// The winning claim for each name that a route claims, by name.
@@ -156,13 +156,15 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
                     gateway: gateway.clone(),
                 });
             }
-            match conflict(translation, &metadata, &gateway, &name)? {
-                Some(message) => conflicts.push(message),
-                None => gateway_owned.push((name, gateway.clone())),
+            if let Some(owner) = owner_against_route(translation, &metadata, &name) {
+                translation.warn(&foreign::conflict(&metadata, &name, &owner).at("spec.hostnames"));
+                conflicts.push(format!("host {name} is skipped, because {}", owner.reason()));
+            } else if let Some(message) = conflict(translation, &gateway, &name)? {
+                translation.warn(&Finding::warning(Reason::RouteConflict, &message, ""));
+                conflicts.push(message);
+            } else {
+                gateway_owned.push((name, gateway.clone()));
             }
-        }
-        for message in &conflicts {
-            translation.warn(&Finding::warning(Reason::RouteConflict, message, ""));
         }
         if !conflicts.is_empty() {
             let mut conditions = Conditions::default();
@@ -194,12 +196,7 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
 }
 
 /// Returns why a name does not belong to a route's Gateway.
-fn conflict(translation: &mut Translation, metadata: &Metadata, own: &str, name: &str) -> Result<Option<String>> {
-    if let Some(owner) = owner_against_route(translation, metadata, name) {
-        return Ok(Some(format!(
-            "host {name} belongs to the namespace {owner}; use another host"
-        )));
-    }
+fn conflict(translation: &mut Translation, own: &str, name: &str) -> Result<Option<String>> {
     Ok(find_host_owner(translation, name)?
         .filter(|host_owner| host_owner.gateway.as_deref() != Some(own))
         .map(|host_owner| {

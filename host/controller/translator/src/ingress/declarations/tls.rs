@@ -97,12 +97,15 @@ pub(super) fn certificates(
 }
 
 /// Claims the TLS connections of every host, so that a newer Ingress cannot divert them with passthrough.
-pub(super) fn claim_connections(translation: &mut Translation, spec: &Spec) {
+pub(super) fn claim_connections(translation: &mut Translation, spec: &Spec, granted_hosts: &BTreeSet<String>) {
     let hosts: BTreeSet<_> = spec
         .hosts()
         .chain(spec.tls.iter().flatten().flat_map(Tls::hosts))
         .collect();
-    for host in hosts.into_iter().filter(|host| text::is_host(host)) {
+    for host in hosts
+        .into_iter()
+        .filter(|host| text::is_host(host) && !granted_hosts.contains(*host))
+    {
         translation.map_entry("tls-hosts.map", host, "haptic-terminate");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{CERTIFICATE_PREFIX, CLAIMED_HOSTS, MOVE_ANNOTATION, OWNERS, SHARE_ANNOTATION};
+use super::{CERTIFICATE_PREFIX, CLAIMED_HOSTS, GRANTED_HOSTS, HostOwner, HostState, MOVE_ANNOTATION, OWNERS};
 use crate::{
     ingress::{Spec, certificates, parent_wildcard},
     isolation::Isolation,
@@ -12,10 +12,12 @@ use crate::{
     translation::{Detail, Finding, Metadata, Reason, Result, Stop, Translation, non_empty},
 };
 
-/// The names that an Ingress claims and may not use.
+/// The names that an Ingress claims and may not use, or not wholly.
 #[derive(Default)]
-struct ForeignNames {
+pub(in crate::ingress) struct ForeignNames {
     hosts: BTreeSet<String>,
+    /// The hosts on which it has only its granted paths: no certificate, and no route for other requests.
+    pub(in crate::ingress) granted: BTreeSet<String>,
     /// The wildcards for which its certificates serve only its own hosts.
     certificates: BTreeSet<String>,
 }
@@ -23,13 +25,13 @@ struct ForeignNames {
 /// Returns the spec with the rules and certificates that the namespace may have, or `None` if it may have all.
 pub(in crate::ingress) fn remove(
     translation: &mut Translation,
-    metadata: &Metadata,
+    foreign: &ForeignNames,
     given: &Value,
     spec: &Spec,
     isolation: Isolation,
 ) -> Result<Option<Value>> {
-    let foreign = ForeignNames::read(translation, metadata, spec)?;
-    if foreign.hosts.is_empty() && foreign.certificates.is_empty() && isolation != Isolation::Strict {
+    let has_none = foreign.hosts.is_empty() && foreign.granted.is_empty() && foreign.certificates.is_empty();
+    if has_none && isolation != Isolation::Strict {
         return Ok(None);
     }
 
@@ -38,7 +40,7 @@ pub(in crate::ingress) fn remove(
     rules.retain(|rule| !foreign.hosts.contains(rule["host"].as_str().unwrap_or_default()));
     let own_hosts: Vec<&str> = spec
         .hosts()
-        .filter(|host| !host.is_empty() && !foreign.hosts.contains(*host))
+        .filter(|host| !host.is_empty() && !foreign.excludes_certificate(host))
         .collect();
 
     let mut certificates = Vec::new();
@@ -56,6 +58,11 @@ pub(in crate::ingress) fn remove(
         } else if let Some(names) = non_empty(foreign.own_names(wanted, &own_hosts)).filter(|_| tls.is_object()) {
             tls["hosts"] = names.into();
             certificates.push(tls);
+        } else if !foreign.granted.is_empty() {
+            let message =
+                format!("{field} is skipped, because a namespace with a granted path has no certificate for the host");
+            let hint = "remove it; the certificate of the host's owner applies";
+            translation.warn(&Finding::warning(Reason::RouteConflict, message, hint).at(field));
         } else if foreign.hosts.is_empty() {
             let message = format!("{field} is skipped, because another namespace has the certificate for its wildcard");
             let hint = "list the hosts of this Ingress instead of the wildcard";
@@ -77,30 +84,33 @@ fn list(field: Option<&Value>) -> Vec<Value> {
 }
 
 /// Returns the finding for a host of another namespace. It is a warning if the host is about to move, so that the
-/// webhook admits the new Ingress before the old one is deleted.
-fn conflict(metadata: &Metadata, host: &str, owner: &str) -> Finding {
+/// webhook admits the new object before the old one is deleted.
+pub(crate) fn conflict(metadata: &Metadata, host: &str, owner: &HostOwner) -> Finding {
     let subject = if host.is_empty() {
         "rules without a host are".to_owned()
     } else {
         format!("host {host} is")
     };
-    let is_moving = metadata.annotation(MOVE_ANNOTATION).is_some_and(|from| from == owner);
-    let finding = if is_moving {
-        let message = format!("{subject} skipped until the namespace {owner} no longer has that name");
-        Finding::warning(Reason::RouteConflict, message, "remove the name from its objects there")
-    } else {
-        let message = format!("{subject} skipped, because that name belongs to the namespace {owner}");
-        let hint = format!(
-            "use another host, or have it shared by {SHARE_ANNOTATION} or the setting shared_hosts; to move it, add \
-             `{MOVE_ANNOTATION}: {owner}`"
-        );
-        Finding::error(Reason::RouteConflict, message, &hint)
+
+    // The name of an ACME challenge has its path.
+    let host = host.split_once('/').map_or(host, |(host, _)| host);
+    let moves_from = metadata.annotation(MOVE_ANNOTATION).and_then(Value::as_str);
+    let finding = match moves_from.filter(|from| owner.owners.contains(*from) && owner.state == HostState::Served) {
+        Some(from) => {
+            let message =
+                format!("{subject} skipped until the namespace {from} and its guests no longer have that name");
+            Finding::warning(Reason::RouteConflict, message, "remove the name from their objects")
+        }
+        None => {
+            let message = format!("{subject} skipped, because {}", owner.reason());
+            Finding::error(Reason::RouteConflict, message, &owner.remedy(host))
+        }
     };
     finding.with_detail(Detail::ForeignHost)
 }
 
 impl ForeignNames {
-    fn read(translation: &mut Translation, metadata: &Metadata, spec: &Spec) -> Result<Self> {
+    pub(in crate::ingress) fn read(translation: &mut Translation, metadata: &Metadata, spec: &Spec) -> Result<Self> {
         let Some(claimed) = CLAIMED_HOSTS.first(translation, (&metadata.namespace, &metadata.name))? else {
             return Err(Stop::invalid(
                 "the hosts of the Ingress cannot be claimed".to_owned(),
@@ -109,6 +119,7 @@ impl ForeignNames {
         };
 
         let mut foreign = Self::default();
+        let mut granted = None;
         for name in claimed {
             let owner = OWNERS.first(translation, (&name,))?;
             let is_admitted = owner.as_ref().is_some_and(|owner| owner.admits(&metadata.namespace));
@@ -120,14 +131,41 @@ impl ForeignNames {
                     foreign.certificates.insert(wildcard.to_owned());
                 }
             } else if !is_admitted {
-                let owner = owner.map_or_default(|owner| owner.namespace);
+                if granted.is_none() {
+                    let hosts = GRANTED_HOSTS.first(translation, (&metadata.namespace, &metadata.name))?;
+                    granted = Some(hosts.unwrap_or_default());
+                }
+                if granted.as_ref().is_some_and(|granted| granted.contains(&name)) {
+                    foreign.granted.insert(name);
+                    continue;
+                }
+
                 let rule = spec.hosts().position(|host| host == name).filter(|_| !name.is_empty());
                 let field = rule.map(|index| format!("spec.rules[{index}].host"));
-                translation.warn(&conflict(metadata, &name, &owner).at_optional(field));
+                translation.warn(&conflict(metadata, &name, &owner.unwrap_or_default()).at_optional(field));
                 foreign.hosts.insert(name);
             }
         }
         Ok(foreign)
+    }
+
+    /// Removes the granted hosts from the routes that an Ingress has besides its paths.
+    pub(in crate::ingress) fn limit_implicit_routes(&self, routes: &mut Vec<Value>) {
+        if self.granted.is_empty() {
+            return;
+        }
+
+        routes.retain_mut(|route| {
+            let Some(hosts) = route["hosts"].as_array_mut() else {
+                return true;
+            };
+            hosts.retain(|host| !self.granted.contains(host.as_str().unwrap_or_default()));
+            !hosts.is_empty()
+        });
+    }
+
+    fn excludes_certificate(&self, host: &str) -> bool {
+        self.hosts.contains(host) || self.granted.contains(host)
     }
 
     /// Returns the names that a certificate may serve. `own_hosts` are those of the remaining rules.
@@ -135,7 +173,7 @@ impl ForeignNames {
         let mut names = Vec::new();
         for name in wanted {
             let text = name.as_str().unwrap_or_default();
-            if self.certificates.contains(text) || (text.starts_with('*') && self.hosts.contains(text)) {
+            if self.certificates.contains(text) || (text.starts_with('*') && self.excludes_certificate(text)) {
                 let covered = own_hosts
                     .iter()
                     .filter(|host| **host != text && parent_wildcard(host) == text);
@@ -145,7 +183,7 @@ impl ForeignNames {
                         .into_iter()
                         .map(|host| Value::from(*host)),
                 );
-            } else if !self.hosts.contains(text) {
+            } else if !self.excludes_certificate(text) {
                 names.push(name);
             }
         }

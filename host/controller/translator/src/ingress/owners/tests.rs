@@ -3,13 +3,18 @@ use serde_json::{Value, json};
 use super::decision::{publish_owner, publish_wide_use};
 use crate::translation::testing::{Translated, translate};
 
-/// Decides on a name. Each claim is `NAME NAMESPACE AGE [KIND [MOVES_FROM]]`, and `-` is the empty name.
+const END: &str = "2027-01-01T00:05:00Z";
+
+/// Decides on a name. Each claim is `NAME NAMESPACE AGE [KIND [MOVES_FROM]]`. `-` is the empty name, or no age.
 fn decide(name: &str, claims: &[&str], mut world: Value) -> Translated {
     let mut wide_names = Vec::new();
     for claim in claims {
         let words: Vec<_> = claim.split(' ').collect();
         let claimed = words[0].trim_start_matches('-');
-        let claim = json!({ "namespace": words[1], "age": words[2], "kind": words.get(3).unwrap_or(&"paths"), "moves_from": words.get(4) });
+        let claim = json!({
+            "namespace": words[1], "created": Some(words[2]).filter(|age| *age != "-"),
+            "kind": words.get(3).unwrap_or(&"paths"), "moves_from": words.get(4),
+        });
         let list = &mut world[format!("collected ingress-host-claims {claimed}")];
         *list = list.as_array().into_iter().flatten().cloned().chain([claim]).collect();
         if claimed.is_empty() || claimed.starts_with('*') {
@@ -23,49 +28,60 @@ fn decide(name: &str, claims: &[&str], mut world: Value) -> Translated {
     translate(publish_owner, &json!([name]), &world)
 }
 
-/// Returns the owner of `a.test`, and then its guests.
+/// Returns the namespaces that serve `a.test`. The decision must lead to itself.
 fn users(claims: &[&str], world: &Value) -> String {
-    decision(claims, world).split(" !").next().unwrap().to_owned()
-}
-
-fn decision(claims: &[&str], world: &Value) -> String {
     let decided = decide("a.test", claims, world.clone());
+    let mut next = world.clone();
     let decision = decided
         .lookups
         .iter()
         .find_map(|lookup| lookup.strip_prefix("decide host a.test "));
-    decision.expect("a decision").to_owned()
+    if let Some(decision) = decision {
+        next["recall host a.test"] = decision.trim_end_matches(" true").into();
+    }
+    if let Some(owner) = claims
+        .iter()
+        .find_map(|claim| claim.strip_prefix("*.test ")?.split(' ').next())
+    {
+        next["recall wide *.test"] = owner.into();
+    }
+
+    let [first, second] = [decided, decide("a.test", claims, next)].map(|decided| {
+        let users = decided.emitted("ingress-host-owners")[0]["users"].clone();
+        serde_json::from_value::<Vec<String>>(users).unwrap().join(" ")
+    });
+    assert_eq!(first, second, "the decision leads to itself: {claims:?} {world}");
+    first
+}
+
+fn retained(tenure: &str) -> Value {
+    json!({ "recall host a.test": tenure, "reservation host a.test": END })
+}
+
+fn sharing(mut world: Value, namespace: &str, guests: &[&str]) -> Value {
+    world[format!("collected _ingress-host-shares a.test {namespace}")] = json!([guests]);
+    world
 }
 
 #[test]
 fn the_namespace_that_serves_a_host_keeps_it() {
     let both = ["a.test shop 2", "a.test rival 1"];
-    let three = ["a.test moved 3", "a.test rival 1"];
     let wildcard = ["a.test shop 2", "*.test rival 1"];
     let older_host = ["a.test rival 1", "*.test shop 2"];
     for (claims, world, expected) in [
         (&both[..], json!({}), "rival"),
-        (&both, json!({ "recall host a.test": "shop" }), "shop"),
-        (&both, json!({ "recall host a.test": "gone shop" }), "shop"),
-        (&["a.test moved 3"], json!({ "recall host a.test": "shop" }), "moved"),
-        (&three, json!({ "recall host a.test": "shop" }), "shop"),
-        (&both[1..], json!({ "recall host a.test": "shop !rival" }), "shop"),
-        (&three, json!({ "recall host a.test": "shop !rival" }), "moved"),
-        (
-            &["a.test moved 3 paths shop", "a.test rival 1 paths other"],
-            json!({ "recall host a.test": "shop !moved !rival" }),
-            "moved",
-        ),
-        (&older_host, json!({ "recall host a.test": "shop !rival" }), "shop"),
+        (&both, retained("shop"), "shop"),
+        (&both, retained("shop !rival"), "shop"),
+        (&both, sharing(retained("shop"), "rival", &["shop"]), "shop"),
+        (&wildcard, json!({}), ""),
+        (&wildcard, retained("shop"), "shop"),
+        (&older_host, json!({}), "rival"),
+        (&older_host, json!({ "recall wide *.test": "shop" }), ""),
         (
             &older_host,
-            json!({ "recall host a.test": "shop !rival", "setting shared_hosts *.test": ["rival"] }),
+            json!({ "recall wide *.test": "shop", "setting shared_hosts *.test": ["riv*"] }),
             "rival",
         ),
-        (&wildcard, json!({}), "rival"),
-        (&wildcard, json!({ "recall host a.test": "shop" }), "shop"),
-        (&older_host, json!({}), "rival"),
-        (&older_host, json!({ "recall wide *.test": "shop" }), "shop"),
         (
             &["a.test shop 2", "tls:*.test rival 1", "*.test rival 1 route"],
             json!({}),
@@ -73,19 +89,116 @@ fn the_namespace_that_serves_a_host_keeps_it() {
         ),
     ] {
         assert_eq!(users(claims, &world), expected, "{claims:?} {world}");
+    }
+}
 
-        let mut next = world.clone();
-        next["recall host a.test"] = json!(decision(claims, &world));
-        next["recall wide *.test"] = json!(
-            claims
-                .iter()
-                .find_map(|claim| claim.strip_prefix("*.test ")?.split(' ').next())
-        );
-        assert_eq!(
-            users(claims, &next),
-            expected,
-            "the decision leads to itself: {claims:?} {world}"
-        );
+#[test]
+fn an_absent_owner_can_return_until_its_host_is_free() {
+    let ended = |tenure: &str| json!({ "recall host a.test": tenure });
+    let moving = ["a.test moved 3 paths shop", "a.test rival 1"];
+    let absent_wildcard =
+        json!({ "recall wide *.test": "shop", "reservation wide *.test": END, "reservation host a.test": END });
+    for (claims, world, expected) in [
+        (&["a.test rival 1"][..], retained("shop"), ""),
+        (&["a.test rival 1"], ended("shop"), "rival"),
+        (&["a.test rival 1 route"], retained("shop"), ""),
+        (&["a.test rival 1"], absent_wildcard, ""),
+        (&["a.test shop 9", "a.test rival 1"], ended("shop"), "shop"),
+        (&["a.test blog 2", "a.test rival 1"], ended("shop blog"), "blog"),
+        (&["a.test blog 2", "a.test shop 9"], ended("shop blog"), "shop"),
+        (&moving, retained("shop"), "moved"),
+        (&moving, ended("shop"), "moved"),
+        (
+            &["a.test moved 3 paths shop", "a.test shop 9"],
+            retained("shop >moved"),
+            "shop",
+        ),
+        (
+            &["a.test moved 3 paths shop", "a.test rival 1 paths shop"],
+            retained("shop"),
+            "",
+        ),
+        (
+            &["a.test moved 3 paths shop", "a.test rival 1 paths shop"],
+            retained("shop >moved"),
+            "moved",
+        ),
+    ] {
+        assert_eq!(users(claims, &world), expected, "{claims:?} {world}");
+    }
+}
+
+#[test]
+fn no_route_loses_its_host_by_the_edits_of_another() {
+    let decision = |claims: &[&str], tenure: &str| {
+        let lookups = decide("a.test", claims, retained(tenure)).lookups;
+        let decision = lookups
+            .iter()
+            .find_map(|lookup| lookup.strip_prefix("decide host a.test "));
+        decision.unwrap().to_owned()
+    };
+
+    let with_ingress = ["a.test blog - route", "a.test blog -", "a.test shop - route"];
+    assert_eq!(decision(&with_ingress, "blog &shop +routes"), "blog &shop +routes");
+
+    let routes = ["a.test shop 1 route", "a.test rival 2", "a.test blog 3 route"];
+    assert_eq!(decision(&routes, "shop +routes"), "shop blog +routes");
+    assert_eq!(users(&routes[1..], &retained("shop blog +routes")), "blog");
+    assert_eq!(decision(&["a.test blog 3"], "shop blog +routes"), "shop blog");
+}
+
+#[test]
+fn a_skipped_claim_leaves_its_host_to_the_wildcard() {
+    let world = json!({ "collected _ingress-host-shares *.test platform": [["blog"]] });
+    for claim in ["a.test rival 3", "a.test oauth 3 grantedpaths"] {
+        let decided = decide("a.test", &["*.test platform 1", "*.test blog 2", claim], world.clone());
+        assert!(decided.entries().is_empty(), "{claim}");
+    }
+}
+
+#[test]
+fn an_absent_owner_gets_no_unmatched_requests() {
+    let decided = decide("a.test", &["a.test blog 2", "- shop 1"], retained("shop blog"));
+    assert_eq!(decided.entries(), ["host-default.map a.test haptic-default"]);
+}
+
+#[test]
+fn a_host_needs_a_declaration_unless_ages_or_shares_decide() {
+    let ageless = ["a.test blog -", "a.test shop -"];
+    let shared = || sharing(json!({}), "shop", &["blog"]);
+    for (claims, world, expected) in [
+        (&ageless[..], json!({}), ""),
+        (&["a.test blog 1", "a.test shop 1"], json!({}), ""),
+        (&["a.test blog 1", "a.test shop -"], json!({}), ""),
+        (&["a.test blog -", "*.test shop -"], json!({}), ""),
+        (&ageless, shared(), "blog shop"),
+        (&ageless, sharing(shared(), "blog", &["shop"]), "blog shop"),
+        (
+            &ageless,
+            json!({ "setting shared_hosts a.test": ["blog"] }),
+            "blog shop",
+        ),
+        (&["a.test blog -", "a.test shop -", "a.test rival -"], shared(), ""),
+        (&["a.test blog 2", "a.test shop 1"], shared(), "blog shop"),
+        (&["a.test blog 1", "a.test shop 2"], shared(), ""),
+        (&["a.test blog - route", "a.test shop - route"], json!({}), "blog shop"),
+    ] {
+        assert_eq!(users(claims, &world), expected, "{claims:?} {world}");
+    }
+}
+
+#[test]
+fn a_declaration_wins_over_any_history() {
+    let claims = ["a.test rival 1", "a.test blog 2", "a.test pr-7 3", "*.test platform 0"];
+    for (entry, expected) in [
+        (json!({ "owner": "blog" }), "blog"),
+        (json!({ "owner": "pr-*", "guests": ["blog"] }), "blog pr-7"),
+        (json!({ "owner": "absent" }), ""),
+        (json!({ "guests": ["rival"] }), "rival"),
+    ] {
+        let mut world = retained("rival");
+        world["setting host_owners a.test"] = entry;
+        assert_eq!(users(&claims, &world), expected, "{world}");
     }
 }
 
@@ -95,15 +208,15 @@ fn only_the_owner_and_the_operator_share_a_host() {
     for (world, expected) in [
         (
             json!({ "collected _ingress-host-shares a.test shop": [["blog"]] }),
-            "shop blog",
+            "blog shop",
         ),
         (
             json!({ "collected _ingress-host-shares a.test rival": [["rival", "blog"]] }),
             "shop",
         ),
-        (json!({ "setting shared_hosts a.test": ["blog"] }), "shop blog"),
-        (json!({ "setting shared_hosts a.test": ["*"] }), "shop blog rival"),
-        (json!({ "installation  namespace": "blog" }), "shop blog"),
+        (json!({ "setting shared_hosts a.test": ["blog"] }), "blog shop"),
+        (json!({ "setting shared_hosts a.test": ["*"] }), "blog rival shop"),
+        (json!({ "installation  namespace": "blog" }), "blog shop"),
     ] {
         assert_eq!(users(&claims, &world), expected, "{world}");
     }
@@ -161,7 +274,7 @@ fn only_the_wildcard_of_a_route_covers_all_depths() {
         let claims = [wildcard, "*.test loser 2021 route", &format!("{host} own {age}")];
         let decided = decide(host, &claims, json!({ "setting untrusted_tenants": true }));
         assert_eq!(
-            decided.emitted("ingress-host-owners")[0]["namespace"],
+            decided.emitted("ingress-host-owners")[0]["owners"][0],
             expected,
             "{wildcard} {host} {age}"
         );
