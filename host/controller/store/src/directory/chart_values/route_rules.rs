@@ -30,9 +30,7 @@ pub(super) fn validator(route_rules: &Value) -> Option<Value> {
             validator[field] = route_rules[field].clone();
         }
     }
-    if is_set(&route_rules["exceptions"]) || rules(route_rules).any(|rule| is_set(&rule["mode"])) {
-        validator["rules"] = modes_by_rule(route_rules, &mode).into();
-    }
+    validator["rules"] = modes_by_rule(route_rules, &mode).into();
 
     if is_set(&config["rules"]) {
         validator["routes"] = "v1".into();
