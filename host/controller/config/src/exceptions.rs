@@ -18,7 +18,14 @@ struct PlacedException<'a> {
 
 /// Lets findings refer to each exception by its name.
 pub(crate) fn add_sources(sources: &mut TemplateSources, config: &Arc<RawObject>, validators: &[Validator]) {
-    for placed in list(validators) {
+    let is_values_file = config
+        .manifest
+        .as_ref()
+        .is_some_and(|manifest| manifest.spec_key != "spec");
+    for mut placed in list(validators) {
+        if is_values_file && placed.validator.plugin == "route-rules" {
+            placed.path.splice(..3, [Step::Field("routeRules".to_owned())]);
+        }
         sources.add(placed.name, config, placed.path);
     }
 }

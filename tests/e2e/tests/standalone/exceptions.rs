@@ -162,7 +162,13 @@ fn the_printed_exceptions_admit_the_existing_violations_and_no_new_path() -> Res
 
     site.write("objects.yaml", &[open("shop/old", "/new")])?;
     assert_eq!(site.objects_with_errors("validate", &[])?, ["shop/old"]);
-    assert!(site.run("validate", &[])?.err.contains("covers no violation"));
+    let report = site.run("validate", &[])?.err;
+    let values = fs::read_to_string(site.path().join("values.haptic.yaml"))?;
+    let line = values.lines().position(|line| line.contains("- rule: login")).unwrap() + 1;
+    assert!(
+        report.contains("covers no violation") && report.contains(&format!("values.haptic.yaml:{line}")),
+        "{report}"
+    );
     Ok(())
 }
 
