@@ -102,20 +102,10 @@ impl Installation {
         installation
     }
 
-    /// Returns whether namespaces share their hosts in the installation: by its setting, or in a release before 0.6.
+    /// Returns whether namespaces share their hosts in the installation.
     pub(super) fn lacks_isolation(&self) -> bool {
-        let Some(config) = &self.config else {
-            return false;
-        };
-        if let Some(is_isolated) = config["spec"]["extraContext"]["untrusted_tenants"].as_bool() {
-            return !is_isolated;
-        }
-
-        let version = config["metadata"]["labels"]["app.kubernetes.io/version"]
-            .as_str()
-            .unwrap_or_default();
-        let numbers: Vec<u32> = version.split('.').map_while(|number| number.parse().ok()).collect();
-        matches!(numbers[..], [0, ..6, ..])
+        let is_shared = |config: &Value| config["spec"]["extraContext"]["untrusted_tenants"] == false;
+        self.config.as_ref().is_some_and(is_shared)
     }
 
     pub(super) fn exists(&self) -> bool {
