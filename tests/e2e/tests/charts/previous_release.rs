@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Curl,
-    cluster::{DEPLOYMENT, INGRESS, POD, SECRET, TEMPLATE_CONFIG, TestEnv, built_images, condition, previous_release},
+    cluster::{DEPLOYMENT, INGRESS, POD, SECRET, TestEnv, built_images, previous_release},
     exclusive, get, ingress, within,
 };
 use ring::hmac;
@@ -181,7 +181,7 @@ async fn check_stage(release: &Release, observer: &Observer, name: &str) -> Resu
         denial.is_some_and(|error| format!("{error:#}").contains("denied the request")),
         "{name}: no denial"
     );
-    wait_until_deployed(release).await?;
+    release.wait_until_deployed().await?;
     observer.wait_for_requests().await;
     check_controller_logs(release).await
 }
@@ -264,21 +264,6 @@ async fn check_protection(release: &Release, name: &str) -> Result<()> {
         request().header(&authorization).until(200).await;
     }
     Ok(())
-}
-
-/// Waits until the newest configuration is accepted and runs in every pod.
-async fn wait_until_deployed(release: &Release) -> Result<()> {
-    let deployed = |config: &Value| {
-        let accepted = condition(config, "Accepted")?;
-        let current = accepted["observedGeneration"] == config["metadata"]["generation"];
-        (current && accepted["status"] == "True" && condition(config, "Deployed")?["status"] == "True").then_some(())
-    };
-    let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
-    release
-        .env
-        .objects
-        .until(config, "the configuration to be accepted and deployed", deployed)
-        .await
 }
 
 // === impl Version ===

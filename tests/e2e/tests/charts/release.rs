@@ -138,6 +138,21 @@ impl Release {
             .await
     }
 
+    /// Waits until the newest configuration is accepted and runs in every pod.
+    pub(crate) async fn wait_until_deployed(&self) -> Result<()> {
+        let deployed = |config: &Value| {
+            let accepted = condition(config, "Accepted")?;
+            let current = accepted["observedGeneration"] == config["metadata"]["generation"];
+            (current && accepted["status"] == "True" && condition(config, "Deployed")?["status"] == "True")
+                .then_some(())
+        };
+        let config = (TEMPLATE_CONFIG, self.env.system(), "haptic");
+        self.env
+            .objects
+            .until(config, "the configuration to be accepted and deployed", deployed)
+            .await
+    }
+
     /// Forwards a local port to `port` of each HAProxy pod.
     pub(crate) async fn port_forwards(&self, port: u16) -> Result<Vec<(PodState, Tunnel)>> {
         let mut port_forwards = Vec::new();

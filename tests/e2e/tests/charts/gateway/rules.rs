@@ -23,9 +23,10 @@ async fn a_route_that_violates_a_rule_is_denied_or_skipped() -> Result<()> {
         { "name": "login", "expression": "!route.public", "message": "needs a login" },
         { "name": "team", "expression": "route.owner.name != 'old'", "message": "needs a team" },
     ]);
-    let exceptions = json!([{ "object": format!("Ingress/{namespace}/old"), "host": "old.test", "match": "prefix /" }]);
+    let exceptions = json!([{ "object": format!("Ingress/{namespace}/old"), "host": "old.test", "match": "prefix /" }, { "host": "shop.localhost" }, { "host": "api.shop.localhost" }]);
     release.set(&json!({ "routeRules": { "rules": rules, "exceptions": exceptions }, "gateway": { "service": { "enabled": false } } }));
     release.deploy(&chart("haptic"), &json!({}))?;
+    release.wait_until_deployed().await?;
     let env = &release.env;
 
     let pod = env.ready_pods(HAPROXIES, 1).await?.pop().context("no HAProxy pod")?;

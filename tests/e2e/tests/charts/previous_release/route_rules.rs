@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
 use super::{
-    FIRST_PROTECTED, Observer, Version, Workload, check_changes_are_applied, check_controller_logs, deploy_previous,
-    prepare_previous, upgrade, wait_until_deployed,
+    FIRST_PROTECTED, Observer, STATE_LOST, Version, Workload, check_changes_are_applied, check_controller_logs,
+    deploy_previous, prepare_previous, upgrade,
 };
 use crate::{
     helm::{Helm, chart},
-    release::{HTTP, Release},
+    release::{CONTROLLERS, HTTP, Release},
 };
 
 const SHARED_HOST: &str = "shared.localhost";
@@ -60,7 +60,7 @@ async fn a_tolerated_route_and_a_shared_host_survive_an_upgrade_and_a_rollback()
     assert_eq!(objects, [&format!("Ingress/{}/{TOLERATED}", release.env.shop())]);
     let values = json!({ "routeRules": { "exceptions": exceptions } });
     release.deploy(&chart("haptic"), &values)?;
-    wait_until_deployed(&release).await?;
+    release.wait_until_deployed().await?;
 
     add_skipped_violator(&release, SKIPPED_AFTER).await?;
     observer.require_status(&internal_host(SKIPPED_AFTER), "/", 404);
@@ -69,11 +69,23 @@ async fn a_tolerated_route_and_a_shared_host_survive_an_upgrade_and_a_rollback()
     release.helm(&["rollback", "haptic", "1"])?;
     wait_for_rollout(&release, Version::Previous).await?;
     check_changes_are_applied(&release, "after-rollback").await?;
-    wait_until_deployed(&release).await?;
-    check_controller_logs(&release).await?;
+    release.wait_until_deployed().await?;
+    check_only_the_configuration_is_lost(&release).await?;
 
+    observer.wait_for_requests().await;
     observer.finish().await?;
     release.env.close().await
+}
+
+/// The previous release cannot load a retained configuration with the new fields of an exception, but reads the rest.
+async fn check_only_the_configuration_is_lost(release: &Release) -> Result<()> {
+    for pod in release.env.ready_pods(CONTROLLERS, 2).await? {
+        let log = release.env.log(&pod.name, "haptic");
+        for loss in log.lines().filter(|line| line.contains(STATE_LOST)) {
+            ensure!(loss.contains("exceptions[0].host is not a known field"), "{loss}");
+        }
+    }
+    Ok(())
 }
 
 /// Installs the previous release with a rule in its default mode, after the tolerated violator and the guest exist.
