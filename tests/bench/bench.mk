@@ -31,6 +31,10 @@ bench-start: haproxies build ## Compare a cold render, its memory and a start wi
 	tests/tools/install/previous-release.sh $(BASELINE) release
 	tests/tools/bench-start.py $(RELEASE) $(BASELINE)/haptic $(ARGS)
 
+.PHONY: bench-exceptions
+bench-exceptions: haproxies build ## Compare the cost of a change with and without exceptions to a route rule
+	tests/tools/bench-exceptions.py $(RELEASE) $(ARGS)
+
 .PHONY: bench-gateway
 bench-gateway: ## Run the scenarios of bench-kubernetes that compare HTTPRoutes with Ingresses
 	$(MAKE) bench-kubernetes ARGS="httproute plain"

@@ -2,7 +2,6 @@
 """Compares the cost of a start between two haptic binaries of the same profile. See docs/development/testing.md#benchmarks."""
 
 import argparse
-import json
 import os
 import resource
 import statistics
@@ -13,16 +12,17 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-ANNOTATIONS = [
-    {"haptic.rs/allow-list": "10.0.0.0/8"},
-    {"haptic.rs/cors": "true", "haptic.rs/response-timeout": "30s"},
-    {"haptic.rs/replace-prefix": "/v2", "haptic.rs/max-body-size": "8m"},
-]
-OBJECTS_PER_FILE = 3000
+from bench_site import manifest, write_site
+
+LIBRARIES = [{"name": name, "bundled": True} for name in ["base", "ssl", "ingress", "annotations"]]
+CONFIG = manifest(
+    "haptic.rs/v1alpha1",
+    "HAProxyTemplateConfig",
+    {"name": "bench"},
+    spec={"libraryRefs": LIBRARIES, "extraContext": {"bind_address": "127.77.0.1"}},
+)
 # The controller stores its plan in the background, and then returns the memory of the first render.
 SETTLE_SECONDS = 10
-
-Manifest = dict[str, object]
 
 
 def main() -> None:
@@ -40,7 +40,7 @@ def main() -> None:
 
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory)
-        small, large = write_site(root / "small", 5), write_site(root / "large", options.routes)
+        small, large = write_site(root / "small", 5, [CONFIG]), write_site(root / "large", options.routes, [CONFIG])
         caches: dict[str, str] = {}
 
         def cpu(binary: str, *arguments: str) -> float:
@@ -55,46 +55,6 @@ def main() -> None:
         compare("`validate`, warm cache, CPU s", lambda binary: cpu(binary, "validate", small))
         compare("`render`, CPU s", lambda binary: cpu(binary, "render", large))
         compare("Controller, MiB", lambda binary: resident_mebibytes(binary, large, caches[binary]))
-
-
-def write_site(directory: Path, routes: int) -> str:
-    libraries = [{"name": name, "bundled": True} for name in ["base", "ssl", "ingress", "annotations"]]
-    config = {"libraryRefs": libraries, "extraContext": {"bind_address": "127.77.0.1"}}
-    objects = [
-        manifest("haptic.rs/v1alpha1", "HAProxyTemplateConfig", {"name": "bench"}, spec=config),
-        manifest("networking.k8s.io/v1", "IngressClass", {"name": "haptic"}, spec={"controller": "haptic.rs/ingress"}),
-        *(part for number in range(routes) for part in route(number)),
-    ]
-    directory.mkdir()
-    for start in range(0, len(objects), OBJECTS_PER_FILE):
-        documents = map(json.dumps, objects[start : start + OBJECTS_PER_FILE])
-        (directory / f"{start}.yaml").write_text("\n---\n".join(documents))
-    return str(directory)
-
-
-def route(number: int) -> list[Manifest]:
-    name = f"app-{number}"
-    metadata: Manifest = {"name": name, "namespace": f"team-{number % 100}"}
-    annotations: Manifest = {"annotations": ANNOTATIONS[number // 3 % len(ANNOTATIONS)]} if number % 3 == 0 else {}
-    path = {"path": "/api", "pathType": "Prefix", "backend": {"service": {"name": name, "port": {"number": 80}}}}
-    spec = {"ingressClassName": "haptic", "rules": [{"host": f"{name}.example.com", "http": {"paths": [path]}}]}
-    addresses = [f"127.{network}.{number // 250}.{number % 250 + 1}" for network in (78, 79)]
-    return [
-        manifest("networking.k8s.io/v1", "Ingress", metadata | annotations, spec=spec),
-        manifest("v1", "Service", metadata, spec={"ports": [{"name": "http", "port": 80}]}),
-        manifest(
-            "discovery.k8s.io/v1",
-            "EndpointSlice",
-            metadata | {"labels": {"kubernetes.io/service-name": name}},
-            addressType="IPv4",
-            ports=[{"name": "http", "port": 8080}],
-            endpoints=[{"addresses": [address], "conditions": {"ready": True}} for address in addresses],
-        ),
-    ]
-
-
-def manifest(version: str, kind: str, metadata: Manifest, **fields: object) -> Manifest:
-    return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
 
 
 def cpu_seconds(command: list[str], cache: str) -> float:
