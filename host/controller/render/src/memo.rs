@@ -61,10 +61,7 @@ pub struct Memo {
     pub(crate) assembled: Option<Assembly>,
     pub(crate) history: History,
     pending_decisions: PendingDecisions,
-    /// Whether the decisions in `history` are those of `units`, apart from the pending ones.
-    has_own_decisions: bool,
-    /// Whether `units` come from another memo, and may have decisions that were replaced since.
-    has_adopted_units: bool,
+    unit_decisions: UnitDecisions,
     /// Whether the current render leaves its decisions pending.
     is_tentative: bool,
     /// The time by which reservations start and end.
@@ -79,6 +76,17 @@ pub struct Memo {
     hits: u64,
     misses: u64,
     pub(crate) visited: u64,
+}
+
+/// How the decisions of the cached units relate to those of the history.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum UnitDecisions {
+    /// They are the same, apart from the pending ones.
+    Committed,
+    #[default]
+    Uncommitted,
+    /// The units come from another memo, so later renders may have replaced their decisions.
+    Adopted,
 }
 
 type FieldPath = Vec<Arc<str>>;
@@ -154,7 +162,7 @@ impl Memo {
     /// Makes the next render recall earlier decisions, because the renders since then were not published.
     pub fn rewind_decisions(&mut self, earlier: &LastGood) {
         self.history.newest.decisions = earlier.decisions.clone();
-        self.has_own_decisions = false;
+        self.unit_decisions = UnitDecisions::Uncommitted;
     }
 
     /// Creates a memo that renders every unit again, but falls back on the same earlier versions.
@@ -176,8 +184,7 @@ impl Memo {
         if !namespaces.is_empty() {
             other.history.copy_units(&self.history, namespaces);
         }
-        other.has_own_decisions = false;
-        other.has_adopted_units = true;
+        other.unit_decisions = UnitDecisions::Adopted;
         *self = other;
     }
 
@@ -289,8 +296,9 @@ impl Memo {
 
     /// Makes the units run again whose reservations have ended, or whose decisions another render has replaced.
     fn evict_outdated_decisions(&mut self) {
-        let has_adopted_units = std::mem::take(&mut self.has_adopted_units);
-        if !has_adopted_units && self.next_change().is_none_or(|end| self.now < end) {
+        if self.unit_decisions == UnitDecisions::Adopted {
+            self.unit_decisions = UnitDecisions::Uncommitted;
+        } else if self.next_change().is_none_or(|end| self.now < end) {
             return;
         }
 
@@ -333,7 +341,7 @@ impl Memo {
         if units.len() != unit_count || !self.same_quarantine || self.changes.is_none() {
             units.retain(|_, cached| present.contains(&cached.list));
             history.retain_units(|key| units.contains_key(key));
-            self.has_own_decisions = false;
+            self.unit_decisions = UnitDecisions::Uncommitted;
         }
         if !self.is_tentative {
             self.commit_decisions();
@@ -346,14 +354,14 @@ impl Memo {
         let pending = std::mem::take(&mut self.pending_decisions);
         let newest = &mut self.history.newest;
         newest.predates_decisions = false;
-        if self.has_own_decisions {
+        if self.unit_decisions == UnitDecisions::Committed {
             newest.decisions.apply(pending, self.now);
             return;
         }
 
         let decisions = self.units.values().filter_map(|cached| cached.unit.decision.as_deref());
         newest.decisions.replace(decisions, self.now);
-        self.has_own_decisions = true;
+        self.unit_decisions = UnitDecisions::Committed;
     }
 
     /// Forces the next render to run every snippet and check every stamp. Called after a failed render, which leaves

@@ -127,7 +127,7 @@ async fn a_reserved_host_is_freed_without_a_change() -> Result<()> {
     let shop = Shop::open().await?;
     let haproxy = builds(&["3.4"]).remove(0);
     edit_config(&shop, |config| {
-        config["spec"]["deployment"]["driftPreventionInterval"] = "0s".into()
+        config["spec"]["deployment"]["driftPreventionInterval"] = "0s".into();
     })?;
     Haptic::serve(&shop, &haproxy).await?.stop().await;
 
