@@ -520,7 +520,7 @@ spec:
         {% from "_secrets" import find, read %}
         {% set object = result_of(find, name, *key) %}
         {% set ca, crl = result_of(read, object, "ca.crt", ""), result_of(read, object, "ca.crl", "?") %}
-        {{ returns(object and {"has_certificates": ca | bool, "error": ca_error(ca),
+        {{ returns(object and {"has_certificates": not not ca, "error": ca_error(ca),
             "revocations": "valid" if "-----END X509 CRL-----" in crl else "invalid" if crl else "absent"}) }}
     _lookup-backend-lines:
       template: |

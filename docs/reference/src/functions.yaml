@@ -15,7 +15,7 @@ filters:
   abs: Returns the absolute value of a number.
   attr(name): Returns the attribute with this name.
   batch(size, fill): Splits a list into lists of `size` items. The optional `fill` pads the last one.
-  bool: Converts a value to a Boolean, as `if` does.
+  bool: Parses `true`, `yes`, `on` or `1` as true, and `false`, `no`, `off`, `0`, `""` or no value as false, in any case. Other values fail.
   capitalize: Converts the first character to upper case and the rest to lower case.
   chain(other…): Concatenates lists, or merges maps.
   count, length: Returns the number of items or characters.

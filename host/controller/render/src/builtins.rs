@@ -2,6 +2,7 @@
 //!
 //! A plugin's filter of the same name replaces one of these, so that a new filter never breaks an existing plugin.
 
+pub(crate) mod ansible;
 mod directives;
 mod headers;
 pub(crate) mod joins;
@@ -102,6 +103,7 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
 ];
 
 pub(crate) fn register(env: &mut Environment<'static>, cache: &Patterns) {
+    env.add_filter("bool", ansible::bool);
     env.add_filter("ca_error", tls::ca_error);
     env.add_filter("certificate_error", tls::certificate_error);
     env.add_filter("closest_name", text::closest_name);

@@ -11,8 +11,7 @@ use std::{
 
 use haptic_model::{CONFIG_PATH, FileKind, FilePath, Finding, FindingCode, traits::TemplateFilters};
 use minijinja::{
-    AutoEscape, Environment, Error, ErrorKind, Output, State, UndefinedBehavior, Value, syntax::SyntaxConfig,
-    value::ValueKind,
+    AutoEscape, Environment, Error, Output, State, UndefinedBehavior, Value, syntax::SyntaxConfig, value::ValueKind,
 };
 
 use crate::{
@@ -26,7 +25,7 @@ use crate::{
     nesting, request_check,
     resources::{Haproxy, Resources},
     sensitive::Declared,
-    sink,
+    single_quotes, sink,
 };
 
 /// The fuel limit for each unit, and for the templates outside of units. It bounds both time and memory: one fuel is
@@ -84,6 +83,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         );
     }
     assignments::register(&mut env);
+    single_quotes::register(&mut env);
     call_sites::register(&mut env);
     request_check::register(&mut env, filters.request_checks());
     add_context(&mut env, &set.extra_context, &mut findings);
@@ -139,11 +139,21 @@ fn add_templates(env: &mut Environment<'static>, names: &Names) -> Vec<Finding> 
             continue;
         }
         let source = call_sites::mark(&template.name, &template.source);
-        if let Err(error) = env.add_template_owned(name.to_string(), assignments::mark(&source).into_owned()) {
+        if let Err(error) = env.add_template_owned(name.to_string(), wrap_expressions(&source)) {
             findings.push(failure::finding(names, &error, None));
         }
     }
     findings
+}
+
+/// Returns the source that the engine compiles for a template.
+pub(crate) fn wrap_expressions(source: &str) -> String {
+    assignments::mark(&single_quotes::mark(source)).into_owned()
+}
+
+/// Returns whether the current template's text is in HAProxy's configuration language.
+pub(crate) fn prints_configuration(state: &State) -> bool {
+    matches!(state.auto_escape(), AutoEscape::Custom(sink) if sink.as_ref() == HAPROXY_SINK)
 }
 
 /// Returns whether `name` is a function or variable of every template.
@@ -194,7 +204,7 @@ fn environment() -> Environment<'static> {
 
 /// Prints a value, escaped for the current template's sink.
 fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error> {
-    if matches!(state.auto_escape(), AutoEscape::Custom(sink) if sink.as_ref() == HAPROXY_SINK) {
+    if prints_configuration(state) {
         joins::warn_if_joined(state, value)?;
     }
     if value.is_safe() {
@@ -202,7 +212,8 @@ fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error
     }
     let text = match value.kind() {
         ValueKind::String | ValueKind::Number | ValueKind::Bool => filters::plain(value),
-        ValueKind::Undefined => return Err(Error::from(ErrorKind::UndefinedError)),
+        // The engine has rejected every undefined value but that of an `if` without `else`.
+        ValueKind::Undefined => return Ok(()),
         ValueKind::None => {
             return Err(
                 Cause::data(FindingCode::InvalidValue, "cannot print a value that is none")

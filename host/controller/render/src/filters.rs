@@ -67,7 +67,7 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
     ),
     (
         "regex_replace",
-        "regex_replace(pattern, replacement): replaces every match; refer to groups as `$1` or `${name}`",
+        "regex_replace(pattern, replacement): replaces every match; refer to groups as `\\1`, `\\g<name>`, `$1` or `${name}`",
     ),
     (
         "regex_search",
@@ -176,7 +176,9 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter(
         "regex_replace",
         move |text: &str, pattern: &str, replacement: &str| -> Result<String, Error> {
-            Ok(compile(&patterns, pattern)?.replace_all(text, replacement).into_owned())
+            let pattern = compile(&patterns, pattern)?;
+            let replacement = builtins::ansible::replacement(&pattern, replacement)?;
+            Ok(pattern.replace_all(text, replacement).into_owned())
         },
     );
 }

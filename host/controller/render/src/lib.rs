@@ -45,6 +45,7 @@ mod rollback;
 mod sensitive;
 mod server;
 mod session;
+mod single_quotes;
 mod sink;
 mod snippet;
 mod tags;

@@ -11,6 +11,8 @@ static END_OF_RAW: LazyLock<Regex> =
 pub(crate) struct Tag<'a> {
     /// The offset in the template after the opening delimiter.
     pub(crate) start: usize,
+    /// The offset in the template after the closing delimiter.
+    pub(crate) end: usize,
     /// The first word of a statement, such as `for`. Empty for an expression.
     pub(crate) keyword: &'a str,
     /// The tokens after the keyword.
@@ -50,6 +52,7 @@ pub(crate) fn tags(source: &str) -> Vec<Tag<'_>> {
                 let (tokens, end) = tokens(source, brace + 1, b"}}");
                 tags.push(Tag {
                     start: brace + 1,
+                    end,
                     keyword: "",
                     tokens,
                 });
@@ -60,6 +63,7 @@ pub(crate) fn tags(source: &str) -> Vec<Tag<'_>> {
                 let keyword = if tokens.is_empty() { "" } else { tokens.remove(0).text };
                 tags.push(Tag {
                     start: brace + 1,
+                    end,
                     keyword,
                     tokens,
                 });

@@ -15,8 +15,7 @@ use minijinja::{
 use parking_lot::Mutex;
 
 use crate::{
-    assignments,
-    compile::Names,
+    compile::{Names, wrap_expressions},
     session::{safe, with},
 };
 
@@ -70,7 +69,7 @@ impl Tracer {
     pub(crate) fn instrument(&self, env: &mut Environment<'static>, names: &Names) -> Result<(), Error> {
         let engine_names: Vec<String> = env.templates().map(|(name, _)| name.to_owned()).collect();
         for name in engine_names {
-            let source = assignments::mark(names.template(&name).map_or("", |template| &*template.source));
+            let source = wrap_expressions(names.template(&name).map_or("", |template| &*template.source));
             // The engine drops the newline, and treats the white space on the template's first line as before.
             env.add_template_owned(
                 name,

@@ -364,3 +364,62 @@ fn url_decode_only_keeps_other_escapes() {
         "/@a:b%2F%C3%A9%4"
     );
 }
+
+#[test]
+fn names_from_ansible_have_its_meaning() {
+    for (expression, expected) in [
+        (
+            "['true', 'Yes', ' ON', '1', 1, true] | map('bool') | unique",
+            json!([true]),
+        ),
+        (
+            "['false', 'No', 'off', '0', '', 0, false, none] | map('bool') | unique",
+            json!([false]),
+        ),
+        ("v.absent | bool", json!(false)),
+        (
+            r"'dc=one' | regex_replace('(.*)=(.*)', 'tag_\\1=\\2x')",
+            json!("tag_dc=onex"),
+        ),
+        (
+            r"'a' | regex_replace('(?P<all>.+)', '\\g<all>$1${all}\\g<0>')",
+            json!("aaaa"),
+        ),
+        (r"'a' | regex_replace('(a)', '\\\\1 $$1 \\$1 $')", json!(r"\1 $1 \a $")),
+    ] {
+        assert_eq!(evaluate(expression, json!({})), expected, "{expression}");
+    }
+
+    for (expression, expected) in [
+        ("'flase' | bool", "not `flase`"),
+        ("[] | bool", "not `[]`"),
+        (r"'a' | regex_replace('(a)', '\\2')", r"no group for `\2`"),
+        ("'a' | regex_replace('(a)', '$1_x')", "no group for `$1_x`"),
+    ] {
+        let message = error(expression, json!({}));
+        assert!(message.contains(expected), "{expression}: {message}");
+    }
+}
+
+#[test]
+fn a_condition_without_else_prints_nothing() {
+    assert_eq!(line(&unit("x /a {{ '/b' if v }}", json!(false))), "x /a");
+    assert_eq!(line(&unit("x /a {{ '/b' if v }}", json!(true))), "x /a /b");
+    assert!(error("v.misspelt", json!({})).contains("undefined"));
+}
+
+#[test]
+fn a_value_with_escapes_leaves_single_quotes() {
+    for (template, value, expected) in [
+        ("x '^{{ v | regex_escape }}/'", "/.git", r"x '^'/\\.git'/'"),
+        ("x '{{ v }}' {{ v }} \"'{{ v }}\"", "a'b", r#"x ''a\'b'' a\'b "'a\'b""#),
+        ("x '{{ v }}'", "", "x ''\"\"''"),
+        ("x '{{ v }}{{ 'b' if not v }}{{ 1 }}'", "a", "x 'a1'"),
+        ("x {% set word = v | literal %}'{{ word }}'", "$a", r"x ''\x24a''"),
+        (r"x {% set own %}^\d+ a{% endset %}'{{ own }}'", "", r"x '^\d+ a'"),
+        ("x 'a{% if v %}b'{% else %}c'{% endif %} {{ v }}", "a b", r"x 'ab' a\ b"),
+        (r"x \'{# it's #} {{ v }} # '{{ v }}", "a b", r"x \' a\ b # 'a\ b"),
+    ] {
+        assert_eq!(line(&unit(template, json!(value))), expected, "{template}");
+    }
+}
