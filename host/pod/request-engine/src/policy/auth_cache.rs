@@ -58,6 +58,9 @@ impl<'a> PolicyEvaluation<'a> {
         for name in CREDENTIALS {
             add(&self.headers.joined(name).unwrap_or_default());
         }
+        for part in self.identity_parts()? {
+            add(&part);
+        }
 
         // The route, its policies as they are now, and the level that asks.
         let request = self.request;

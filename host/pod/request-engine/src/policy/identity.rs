@@ -193,6 +193,27 @@ impl<'a> PolicyEvaluation<'a> {
         value
     }
 
+    /// Returns all that tells clients apart by now: the credentials that were taken out of the request, and the
+    /// identities that were established from them.
+    pub(super) fn identity_parts(&mut self) -> PolicyResult<Vec<Vec<u8>>> {
+        let mut certificate = Vec::new();
+        if self.identity.has_verified_certificate {
+            certificate.clone_from(&self.environment.tls_session()?.certificate);
+        }
+
+        let identity = &self.identity;
+        let password = identity
+            .hidden_password
+            .as_ref()
+            .map_or_default(|(header, _)| header.clone());
+        let mut parts = vec![certificate, password, identity.user.clone()];
+        parts.extend(identity.keys.iter().map(|(_, key)| key.clone()));
+        for (name, value) in self.headers.iter().filter(|(name, _)| identity.is_reserved(name)) {
+            parts.extend([name.to_vec(), value.to_vec()]);
+        }
+        Ok(parts)
+    }
+
     pub(super) fn authorization(&self) -> Cow<'_, [u8]> {
         let hidden = self.identity.hidden_password.as_ref().map(|(header, _)| &header[..]);
         let exchanged = self
