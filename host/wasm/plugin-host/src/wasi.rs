@@ -46,7 +46,7 @@ const RANDOM_BYTES: u64 = 64 << 10;
 #[derive(Clone, Default)]
 pub(crate) struct Stderr(Arc<Mutex<Vec<u8>>>);
 
-/// The sources of time and random numbers. Unless granted, they give every instance the same values.
+/// The sources of time and random numbers. By default, they give every instance the same values.
 #[derive(Clone)]
 pub(crate) struct Sources {
     /// `None` for the real time.

@@ -10,7 +10,7 @@ limits:
   timeout: 1s
   memory: 64Mi
   outputBytes: 64Ki
-# The component imports WASI's clocks and random numbers, which are real only if the operator grants them.
+# The component imports WASI's random numbers, and its clocks, which are real only if the operator grants them.
 pure: false
 # The fields of `spec.request` in an HAProxyPlugin.
 request:

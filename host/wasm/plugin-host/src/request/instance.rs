@@ -102,7 +102,7 @@ impl RequestModule {
         let _in_flight = self.ticker.enter();
         let mut store = call::store(self.pre.engine(), &self.totals.for_plugin(&name), limits);
         store.data_mut().limiter.budget = memory_budget;
-        // Language runtimes seed their generators at startup, so these grants apply from the beginning.
+        // Language runtimes seed their generators at startup, so these sources apply from the beginning.
         let clock = if grants.clock {
             clock
         } else {
@@ -110,7 +110,7 @@ impl RequestModule {
         };
         store.data_mut().sources = Sources {
             clock,
-            real_random: grants.random,
+            real_random: true,
         };
         let started = with_guest_stack(|| {
             let instance = self.pre.instantiate(&mut store)?;

@@ -308,11 +308,10 @@ fn runs_a_thousand_instances() {
 }
 
 #[test]
-fn clock_and_random_numbers_are_real_only_if_granted() {
-    let twice = |clock, random| {
+fn the_clock_is_real_only_if_granted_and_random_numbers_always_are() {
+    let twice = |clock| {
         let grants = Grants {
             clock,
-            random,
             ..Grants::default()
         };
         let options = InstanceOptions {
@@ -322,12 +321,9 @@ fn clock_and_random_numbers_are_real_only_if_granted() {
         [options.clone(), options].map(|options| observe(&mut start(options)))
     };
     let before = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
-    let [first, second] = twice(true, false);
-    assert!(
-        first[0].parse::<u64>().unwrap() >= before && first[1] == second[1],
-        "{first:?} {second:?}"
-    );
-    let [first, second] = twice(false, true);
+    let [first, _] = twice(true);
+    assert!(first[0].parse::<u64>().unwrap() >= before, "{first:?}");
+    let [first, second] = twice(false);
     assert!(first[0] == "0" && first[1] != second[1], "{first:?} {second:?}");
 }
 

@@ -99,17 +99,13 @@ fn go_request_handler_uses_the_whole_contract() -> Result<()> {
             .run_ok(&[&["run", ".", "--request", &url], arguments].concat())?
             .out)
     };
-    let sources = |grants: &[&str]| Ok::<_, anyhow::Error>([run("sources", grants)?, run("sources", grants)?]);
-    let fixed = sources(&[])?;
-    let real = sources(&["--grant", "clock", "--grant", "random"])?;
+    let plain = [run("sources", &[])?, run("sources", &[])?];
+    let with_clock = run("sources", &["--grant", "clock"])?;
     ensure!(
-        fixed[0] == fixed[1] && fixed[0].contains("after 2025: false, hours: 1,"),
-        "{fixed:?}"
+        plain[0] != plain[1] && plain[0].contains("after 2025: false, hours: 1,"),
+        "{plain:?}"
     );
-    ensure!(
-        real[0] != real[1] && real[0].contains("after 2025: true, hours: 1,"),
-        "{real:?}"
-    );
+    ensure!(with_clock.contains("after 2025: true, hours: 1,"), "{with_clock}");
     fs::write(author.at("large"), "x".repeat(500_000))?;
     let collected = run("collect", &["--grant", "clock", "--secret", "keys/large=@large"])?;
     ensure!(collected.contains("collected: true"), "{collected}");

@@ -1,4 +1,4 @@
-;; The host's clocks and random bytes, which are real only if the operator grants them.
+;; The host's random bytes, and its clocks, which are real only if the operator grants them.
 
 (import "wasi:clocks/wall-clock@0.2.0" "now" (func $host_wall (param i32)))
 (import "wasi:clocks/monotonic-clock@0.2.0" "now" (func $host_monotonic (result i64)))
