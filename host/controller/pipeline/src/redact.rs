@@ -22,9 +22,10 @@ type Mask = fn(&str) -> Cow<'_, str>;
 /// Replaces the credentials in `text` with `***`. The text may be a rendered file, one of its lines, a runtime command,
 /// or a message that quotes one of them.
 pub fn redacted(text: &str) -> Cow<'_, str> {
-    const MASKS: [Mask; 8] = [
+    const MASKS: [Mask; 9] = [
         routes::mask_fields,
         config::mask_passwords,
+        config::mask_keys,
         config::mask_set_headers,
         config::mask_replaced_headers,
         config::mask_header_blocks,

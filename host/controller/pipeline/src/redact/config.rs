@@ -58,6 +58,17 @@ pub(super) fn mask_passwords(text: &str) -> Cow<'_, str> {
     )
 }
 
+/// Masks keys, variables of the environment, and what a health check sends.
+pub(super) fn mask_keys(text: &str) -> Cow<'_, str> {
+    static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| {
+        compile_words(concat!(
+            r"(?P<start>^GAP*(?:dynamic-cookie-key|cluster-secret|(?:pre)?setenvGAP+WORD",
+            r"|tcp-checkGAP+send(?:-binary)?(?:-lf)?|http-checkGAP+sendGAP(?:.*GAP)?body(?:-lf)?)GAP+)WORD",
+        ))
+    });
+    DIRECTIVE.replace_all(text, format!("${{start}}{MASK}"))
+}
+
 pub(super) fn mask_set_headers(text: &str) -> Cow<'_, str> {
     static RULE: LazyLock<Regex> = LazyLock::new(|| {
         compile_words(

@@ -31,6 +31,26 @@ fn redacts_passwords_and_nothing_else() {
     assert_eq!(redacted(text), expected);
 }
 
+#[test]
+fn redacts_keys_variables_and_what_checks_send() {
+    for (start, secret, rest) in [
+        ("  tcp-check send ", r#""AUTH hunter2\r\n""#, " comment login"),
+        ("  tcp-check send-binary ", "68756e74657232", ""),
+        ("  tcp-check send-lf ", r"AUTH\ hunter2", ""),
+        ("  http-check send meth POST body ", "token=hunter2", ""),
+        ("  setenv API_TOKEN ", "hunter2", ""),
+        ("  presetenv API_TOKEN ", "'two words'", ""),
+        ("  dynamic-cookie-key ", "hunter2", ""),
+        ("  cluster-secret ", "hunter2", ""),
+    ] {
+        assert_eq!(redacted(&[start, secret, rest].concat()), [start, "***", rest].concat());
+    }
+    assert_eq!(
+        redacted("  tcp-check expect string +OK"),
+        "  tcp-check expect string +OK"
+    );
+}
+
 /// The messages are those of HAProxy 3.0, 3.2 and 3.4.
 #[test]
 fn redacts_passwords_quoted_in_messages() {
