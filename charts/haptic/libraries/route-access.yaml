@@ -167,21 +167,27 @@ spec:
             "headers": headers, "is_optional": check.on_failure == "allow"}}) }}
     annotation-password:
       template: |
-        {% set total = namespace(cost=0) %}
+        {# HAProxy computes every hash of a userlist whenever it loads, so their cost is limited. The agent needs no userlist. #}
+        {% set cost = namespace(without_agent=0, always=0) %}
         {% for entry in collected("password-hashes", item[0]) | unique(attribute="user") %}
-          {% set total.cost = total.cost + entry.cost %}
-          {% if total.cost <= 32768 and entry.hash is startingwith("$") %}
+          {% if entry.hash is startingwith("$") %}
             {{ map_entry("credentials.map", key=["crypt|", entry.user], value=entry.hash) }}
+            {% set cost.without_agent = cost.without_agent + entry.cost %}
+            {% if cost.without_agent <= 32768 %}
         .if !defined(HAPTIC_PASSWORD_SOCKET)
         user {{ entry.user }} password {{ entry.hash | literal }}
         .endif
-          {% elif total.cost <= 32768 %}
+            {% endif %}
+          {% else %}
+            {% set cost.always = cost.always + entry.cost %}
+            {% if cost.always <= 32768 %}
         user {{ entry.user }} password {{ entry.hash | literal }}
+            {% endif %}
           {% endif %}
         {% endfor %}
-        {% if total.cost > 32768 %}
-          {{ warn("some users in the Secrets of namespace " ~ item[0] ~ " cannot log in, because their hashes cost too much in total",
-              reason="LimitExceeded", hint="use a lower cost, or auth-url; `haptic docs authentication#passwords` has the limit") }}
+        {% if cost.always > 32768 %}
+          {{ warn("some users in the Secrets of namespace " ~ item[0] ~ " cannot log in, because it has more than 32,768 DES hashes",
+              reason="LimitExceeded", hint="use bcrypt, or auth-url") }}
         {% endif %}
     backends/36-firewall:
       template: |

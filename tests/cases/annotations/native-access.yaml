@@ -74,6 +74,26 @@ cases:
       - {path: /tenant, user: "bob:secret"}
       - {path: /tenant, user: "alice:secret", expect: 401}
 
+  - name: many-expensive-hashes
+    once: true
+    reload: true
+    annotations: {basic-auth-secret: users}
+    secrets:
+      users:
+        auth: |
+          user1:$2y$12$11111111111111111111111111111111111111111111111111111
+          user2:$2y$12$22222222222222222222222222222222222222222222222222222
+          user3:$2y$12$33333333333333333333333333333333333333333333333333333
+          user4:$2y$12$44444444444444444444444444444444444444444444444444444
+          user5:$2y$12$55555555555555555555555555555555555555555555555555555
+          user6:$2y$12$66666666666666666666666666666666666666666666666666666
+          user7:$2y$12$77777777777777777777777777777777777777777777777777777
+          user8:$2y$12$88888888888888888888888888888888888888888888888888888
+          user9:$2y$12$99999999999999999999999999999999999999999999999999999
+          last:<bcrypt>
+    requests:
+      - {user: "last:secret"}
+
   - name: api-keys
     annotations: {api-key-secret: keys}
     secrets: {keys: &keys {mobile: "first-key\n", partner.example: second key}, <other_namespace>/keys: {mallory: third-key}}
@@ -189,6 +209,15 @@ cases:
       - {path: /app/a, scheme: http, headers: {X-Key: d, Cookie: session=alice, Auth-Mock-Header: "Cache-Control: No-Store"}, repeat: 2, expect: *uncached}
       - {path: /app/a, scheme: http, headers: {X-Key: e, Cookie: session=alice, Auth-Mock-Header: "Cache-Control: max-age=0"}, repeat: 2, expect: *uncached}
       - {path: /app/a, scheme: http, headers: {X-Key: f, Cookie: session=alice, Auth-Mock-Header: "Vary: X-Original-URL"}, repeat: 2, expect: *uncached}
+
+  - name: auth-cache-with-api-keys
+    once: true
+    needs_haproxy: the cache is in HAProxy's process
+    annotations: {api-key-secret: keys, auth-url: "http://<auth>/verify", auth-cache-key: $http_x_api_key$request_method}
+    secrets: {keys: *keys}
+    requests:
+      - {scheme: http, headers: {X-API-Key: first-key, Cookie: session=alice}, repeat: 2, expect: {auth: {count: 1}}}
+      - {scheme: http, headers: {X-API-Key: second key, Cookie: session=alice, Auth-Mock-Status: "403"}, expect: 403}
 
   - name: auth-url-with-tls
     annotations: {auth-url: "https://login-tls.<namespace>.svc:9443/verify", auth-method: POST, auth-request-headers: "X-Wanted: $request_method $uri"}

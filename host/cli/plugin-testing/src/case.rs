@@ -331,8 +331,17 @@ fn parse_document(path: &Path, text: &str) -> Result<CaseDocument, CaseError> {
     Ok(document)
 }
 
+/// Reads UTF-8, or UTF-16 with a byte order mark.
+pub(crate) fn read_file(path: &Path) -> io::Result<String> {
+    let bytes = fs::read(path)?;
+    match encoding_rs::UTF_8.decode(&bytes) {
+        (text, _, false) => Ok(text.into_owned()),
+        (_, encoding, true) => Err(io::Error::other(format!("the file is not {} text", encoding.name()))),
+    }
+}
+
 fn read_text(path: &Path) -> Result<String, CaseError> {
-    fs::read_to_string(path).map_err(|source| CaseError::Read {
+    read_file(path).map_err(|source| CaseError::Read {
         path: path.to_owned(),
         source,
     })
@@ -357,4 +366,20 @@ fn list(dir: &Path) -> Result<Vec<PathBuf>, CaseError> {
     }
     paths.sort();
     Ok(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_byte_order_mark_selects_the_encoding_and_other_bytes_are_named() -> std::io::Result<()> {
+        let file = tempfile::NamedTempFile::new()?;
+        for bytes in [&b"\xef\xbb\xbf{}"[..], b"\xff\xfe{\0}\0", b"{}"] {
+            std::fs::write(&file, bytes)?;
+            assert_eq!(super::read_file(file.path())?, "{}");
+        }
+
+        std::fs::write(&file, b"\"B\xfcro\"")?;
+        assert!(super::read_file(file.path()).is_err_and(|error| error.to_string().contains("not UTF-8")));
+        Ok(())
+    }
 }

@@ -279,19 +279,19 @@ fn every_name_inside_the_cluster_is_traced_to_its_namespace() {
 }
 
 #[test]
-fn users_over_the_cost_limit_are_skipped() {
+fn every_user_can_log_in_unless_its_line_is_not_text() {
     let lines: Vec<_> = (0..9).map(|user| format!("{user}:$2y$12${}", "a".repeat(53))).collect();
     let world = json!({
         "object services shop web spec": { "ports": [{ "port": 80 }] },
         "object secrets shop users metadata name": "users",
-        "object secrets shop users stringData auth": lines.join("\r\n") + "\n# note\nplain::a:b",
+        "object secrets shop users stringData auth": lines.join("\r\n") + "\n# B\u{fffd}ro\nold::p\u{fffd}ss\nplain::a:b",
     });
     let planned = plan(json!({ "basic-auth-secret": "shop/users" }), "/", world);
     let (_, last) = planned
         .calls("map_entry")
         .into_iter()
         .filter(|(map, _)| *map == "credentials.map")
-        .nth(8)
+        .nth(9)
         .unwrap();
     assert_eq!(
         [&last["key"], &last["value"]],

@@ -1,8 +1,15 @@
 //! The Secrets of an imported configuration. Each certificate gets a TLS Secret, so that the usual tools can renew it.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    path::Path,
+    sync::LazyLock,
+};
 
 use haptic_api::yaml;
+use haptic_pipeline::redact::redacted;
+use regex::Regex;
 use serde_json::{Map, Value, json};
 
 use super::import::Import;
@@ -11,6 +18,10 @@ pub(super) const FILE: &str = "secrets.yaml";
 /// The Secret with the variables and the other files.
 pub(super) const NAME: &str = "haproxy";
 const TLS_TYPE: &str = "kubernetes.io/tls";
+
+/// The parts of a variable's name that suggest a credential, unless the name has one of [`PUBLIC_ENDS`].
+const SECRET_WORDS: [&str; 7] = ["AUTH", "CRED", "KEY", "PASS", "PW", "SECRET", "TOKEN"];
+const PUBLIC_ENDS: [&str; 6] = ["ADDR", "ADDRESS", "HOST", "PORT", "SERVER", "TIMEOUT"];
 
 #[derive(Default)]
 pub(super) struct Secrets {
@@ -45,7 +56,7 @@ pub(super) fn write(import: &Import, namespace: &str) -> anyhow::Result<String> 
     let credentials = import
         .variables
         .iter()
-        .filter(|(name, value)| is_credential(name, value));
+        .filter(|(name, value)| is_credential(import, name, value));
     let data: BTreeMap<_, _> = credentials.chain(files).collect();
     if !data.is_empty() {
         documents.push(manifest(NAME, "Opaque", json!(data))?);
@@ -57,19 +68,42 @@ pub(super) fn has_secrets(import: &Import) -> bool {
     let Secrets { key_pairs, files } = &import.files.secrets;
     !key_pairs.is_empty()
         || !files.is_empty()
-        || import.variables.iter().any(|(name, value)| is_credential(name, value))
+        || import
+            .variables
+            .iter()
+            .any(|(name, value)| is_credential(import, name, value))
 }
 
-/// Guesses whether a variable holds a credential.
-pub(super) fn is_credential(name: &str, value: &str) -> bool {
-    let name = name.to_uppercase();
-    ["AUTH", "CRED", "KEY", "PASS", "PWD", "SECRET", "TOKEN"]
-        .iter()
-        .any(|part| name.contains(part))
-        && !["ADDR", "ADDRESS", "HOST", "PORT", "SERVER", "TIMEOUT"]
-            .iter()
-            .any(|end| name.ends_with(end))
-        && !(value.starts_with('/') && std::path::Path::new(value).exists())
+/// Returns whether a variable may hold a credential. Its value goes to Git only if neither its name, its form nor its
+/// use suggests one.
+pub(super) fn is_credential(import: &Import, name: &str, value: &str) -> bool {
+    if value.is_empty() || (value.starts_with('/') && Path::new(value).exists()) || is_address(value) {
+        return false;
+    }
+
+    let upper = name.to_uppercase();
+    let has_secret_name =
+        SECRET_WORDS.iter().any(|word| upper.contains(word)) && !PUBLIC_ENDS.iter().any(|end| upper.ends_with(end));
+    let is_masked = |line: &str| line.contains(name) && !redacted(line).contains(name);
+    has_secret_name || !is_setting(value) || import.template.lines().any(is_masked)
+}
+
+fn is_address(value: &str) -> bool {
+    let without_prefix = value.split_once('/').filter(|(_, bits)| bits.parse::<u8>().is_ok());
+    let address = without_prefix.map_or(value, |(address, _)| address);
+    address.parse::<IpAddr>().is_ok() || value.parse::<SocketAddr>().is_ok()
+}
+
+/// Returns whether a value is a number, a keyword or a host with its port. `haproxy -c` rejects a placeholder for those.
+fn is_setting(value: &str) -> bool {
+    static FORM: LazyLock<Regex> = LazyLock::new(|| {
+        let host = r"[a-z0-9-]+(?:\.[a-z0-9-]+)*";
+        Regex::new(&format!(
+            r"^(?:[0-9]{{1,10}}(?:us|ms|[smhdkg])?|[a-z]{{1,12}}[0-9]?|{host}\.[a-z]+|(?:{host}|\*)?:[0-9]{{1,5}})$"
+        ))
+        .expect("the pattern is valid")
+    });
+    FORM.is_match(value)
 }
 
 // === impl Secrets ===
@@ -148,5 +182,29 @@ impl KeyPair {
             is_in_key &= !line.starts_with("-----END ");
         }
         pair
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_plain_settings_go_into_the_values() {
+        let mut import = Import::default();
+        import.template = "listen stats\n  stats auth \"bob:${BOB}\"\n".to_owned();
+        for (name, value, expected) in [
+            ("STATS_PW", "hunter", true),
+            ("BOB", "hunter", true),
+            ("DATABASE_URL", "postgres://shop:invented@db/shop", true),
+            ("ANYTHING", "invented-1", true),
+            ("AUTH_HOST", "login.internal:8443", false),
+            ("OFFICE", "10.0.0.0/8", false),
+            ("LISTEN", ":8080", false),
+            ("IDLE", "30s", false),
+            ("MODE", "http", false),
+        ] {
+            assert_eq!(is_credential(&import, name, value), expected, "{name}");
+        }
     }
 }

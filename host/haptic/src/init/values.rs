@@ -78,7 +78,12 @@ fn config_settings(import: &Import, namespace: &str) -> Map<String, Value> {
         config["watchedResources"][name] = watch;
     }
     for (name, value) in &import.variables {
-        config["haproxyPod"]["variables"][name] = if is_credential(name, value) { "example" } else { value }.into();
+        config["haproxyPod"]["variables"][name] = if is_credential(import, name, value) {
+            "example"
+        } else {
+            value
+        }
+        .into();
     }
     if !import.files.in_pod.is_empty() {
         config["haproxyPod"]["files"] = import.files.in_pod.iter().map(|path| json!({ "path": path })).collect();
@@ -101,7 +106,7 @@ fn chart_settings(import: &Import) -> Value {
     // Each pod has its own host name.
     let variables = import.variables.iter().filter(|(name, _)| *name != "HOSTNAME");
     let environment: Vec<_> = variables
-        .map(|(name, value)| environment_variable(name, value))
+        .map(|(name, value)| environment_variable(import, name, value))
         .collect();
     if !environment.is_empty() {
         haproxy["extraEnv"] = environment.into();
@@ -140,8 +145,8 @@ fn extra_port(
     (name, entry)
 }
 
-fn environment_variable(name: &str, value: &str) -> Value {
-    if is_credential(name, value) {
+fn environment_variable(import: &Import, name: &str, value: &str) -> Value {
+    if is_credential(import, name, value) {
         json!({ "name": name, "valueFrom": { "secretKeyRef": { "name": secrets::NAME, "key": name } } })
     } else {
         json!({ "name": name, "value": value })

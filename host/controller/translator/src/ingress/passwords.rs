@@ -20,8 +20,6 @@ struct PasswordHash<'a> {
 }
 
 const MAX_USERS: usize = 1000;
-/// Without a current agent, HAProxy computes each crypt(3) hash whenever it loads, so their total cost is limited.
-const MAX_COST: u64 = 32_768;
 
 /// Declares the users of the Secret `NAMESPACE/NAME`, and returns whether anybody can log in.
 pub(super) fn declare(
@@ -47,15 +45,14 @@ pub(super) fn declare(
     let mut has_users = false;
     let mut seen = BTreeSet::new();
     let mut skipped = users.len().saturating_sub(MAX_USERS);
-    let mut total = 0;
     for (name, hash) in users.iter().take(MAX_USERS).filter(|(name, _)| seen.insert(*name)) {
         let hash = values::file_content(hash);
         let is_name = (1..=256).contains(&name.chars().count());
-        let Some(cost) = hash_cost(hash).filter(|cost| is_name && total + cost <= MAX_COST) else {
+        let is_text = !name.contains(char::REPLACEMENT_CHARACTER) && !hash.contains(char::REPLACEMENT_CHARACTER);
+        let Some(cost) = hash_cost(hash).filter(|_| is_name && is_text) else {
             skipped += 1;
             continue;
         };
-        total += cost;
         let user = text::digest(&[namespace, hash].concat(), 32);
         let value = if cost == 0 {
             hash.to_owned()

@@ -324,7 +324,7 @@ impl References<'_> {
             translation.warn_at_option(source.0, missing_secret(secret));
             return Ok(None);
         }
-        // An undecodable value becomes U+FFFD, which is invalid as a password hash and as an API key.
+        // An undecodable value or byte becomes U+FFFD, which is invalid as a password hash and as an API key.
         let decoded = encoded
             .into_iter()
             .map(|(key, value)| (key, decode(&value).unwrap_or("\u{fffd}".to_owned())));
@@ -598,12 +598,9 @@ fn missing_port(service: &str, port: &str) -> Finding {
 }
 
 fn decode(value: &Value) -> Option<String> {
-    String::from_utf8(
-        BASE64_STANDARD
-            .decode(value.as_str()?.split_ascii_whitespace().collect::<String>())
-            .ok()?,
-    )
-    .ok()
+    let encoded: String = value.as_str()?.split_ascii_whitespace().collect();
+    let bytes = BASE64_STANDARD.decode(encoded).ok()?;
+    Some(encoding_rs::UTF_8.decode(&bytes).0.into_owned())
 }
 
 /// Returns whether a Service has a ready endpoint, or needs none.
