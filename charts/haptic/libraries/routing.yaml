@@ -788,8 +788,10 @@ spec:
           http-request set-var(txn.expiry) {{ parameter("deadline") }},add(txn.received)
           http-response deny deny_status 504 if { date(0,ms),sub(txn.expiry) ge 0 }
           http-after-response set-status 500 if { status 425 } { var(txn.timed) -m found }
-          {# HAProxy discards the unread body of a failed request, and may then overlook the next request on that connection. #}
-          http-after-response set-header Connection close if { status 502 } { var(txn.timed) -m found }
+          {# HAProxy discards the unread body after an early response, and may then overlook the next request, which is another client's.
+             tests/tools/early-response.py shows that. #}
+          http-request set-var(txn.has_open_body) bool(true) unless { internal.htx.has_eom }
+          http-after-response set-header Connection close if { var(txn.has_open_body) -m found } { status ge 200 }
           # Retries.
           http-request allow unless { var(txn.id) -m found }
           http-request disable-l7-retry

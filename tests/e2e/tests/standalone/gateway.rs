@@ -17,6 +17,7 @@ mod statuses;
 mod tables;
 mod timing;
 mod tls;
+mod unread_bodies;
 
 use std::net::SocketAddr;
 
