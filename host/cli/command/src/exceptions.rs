@@ -38,7 +38,7 @@ pub fn values(candidate: &Candidate, violations: &[Violation]) -> Option<Value> 
     Some(values)
 }
 
-/// Returns a warning for each violation that [`values`] omits.
+/// Returns a warning for each violation that [`values()`] omits.
 pub fn omissions(violations: &[Violation]) -> Vec<Finding> {
     let warning = |violation: &Violation| {
         let message = format!(
