@@ -13,7 +13,7 @@ functions:
   range(start, end, step): Returns the integers from `start` up to but excluding `end`. `range(n)` starts at 0, and `step` is optional.
 filters:
   abs: Returns the absolute value of a number.
-  attr(name): Returns the attribute with this name.
+  attr(name): Returns the attribute with this name. Unlike in Jinja, a map's keys count as attributes.
   batch(size, fill): Splits a list into lists of `size` items. The optional `fill` pads the last one.
   bool: Parses `true`, `yes`, `on` or `1` as true, and `false`, `no`, `off`, `0`, `""` or no value as false, in any case. Other values fail.
   capitalize: Converts the first character to upper case and the rest to lower case.
@@ -22,11 +22,11 @@ filters:
   d, default(fallback, if_false): Returns `fallback` for an undefined value. If the second argument is `true`, it also replaces `none`, empty and false values.
   dictsort(by="key", reverse=false, case_sensitive=false): Returns a map's key-value pairs, sorted by key or by value.
   first: Returns the first item.
-  float(default=): Converts a value to a floating-point number.
+  float(default=): Converts a value to a floating-point number. Without `default`, a string that is not a number fails.
   format(argument…): Fills in a printf-style format string.
   groupby(attribute, default=, case_sensitive=false): Groups items by an attribute, as pairs of the attribute's value and its items.
   indent(width=4, first=false, blank=false): Indents each line with spaces, by default except for the first line and blank lines.
-  int(default=, base=10): Converts a value to an integer.
+  int(default=, base=10): Converts a value to an integer. Without `default`, a string that is not a number fails.
   items: Returns a map's key-value pairs.
   join(separator, attribute=): Joins items into a string, which prints as one word. `words` prints one word per item.
   last: Returns the last item.
@@ -70,7 +70,7 @@ tests:
   gt, greaterthan, >: The value is greater than the argument.
   in(container): The value is an item of a list, a key of a map or a substring of a string.
   int, integer: The value is an integer.
-  iterable: A `for` loop can iterate over the value.
+  iterable: The value is not `none`, and a `for` loop can iterate over it.
   le, <=: The value is less than or equal to the argument.
   lower: The string is in lower case.
   lt, lessthan, <: The value is less than the argument.
@@ -80,7 +80,7 @@ tests:
   number: The value is an integer or a floating-point number.
   odd: The value is an odd integer.
   sameas(other): The value is the same object as `other`, which is stricter than `eq`.
-  sequence: The value is a list.
+  sequence: The value is a list, a string or a map.
   startingwith(prefix): The string starts with `prefix`.
   string: The value is a string.
   test: The string is the name of a test.

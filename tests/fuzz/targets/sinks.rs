@@ -41,7 +41,7 @@ fn check_words(value: &str) {
         (sink::token(value), value.to_owned()),
         (sink::literal(value), value.to_owned()),
         (sink::log_format(value), value.replace('%', "%%")),
-        (sink::regex_literal(value), regex::escape(value)),
+        (sink::token(&regex::escape(value)), regex::escape(value)),
     ];
     for (printed, expected) in sinks {
         let Ok(printed) = printed else { continue };

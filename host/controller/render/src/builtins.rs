@@ -5,6 +5,7 @@
 pub(crate) mod ansible;
 mod directives;
 mod headers;
+mod jinja;
 pub(crate) mod joins;
 pub(crate) mod lists;
 mod methods;
@@ -67,7 +68,8 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
     ),
     (
         "regex_findall",
-        "regex_findall(pattern): returns every match, or its first group",
+        "regex_findall(pattern): returns every match, or its group, or the list of its groups if the pattern has \
+         several",
     ),
     (
         "regex_prefix",
@@ -126,6 +128,7 @@ pub(crate) fn register(env: &mut Environment<'static>, cache: &Patterns) {
     env.add_filter("url_decode_only", text::url_decode_only);
     env.add_filter("url_encode", text::url_encode);
     env.add_filter("words", joins::words);
+    jinja::register(env);
     patterns::register(env, cache);
     env.set_unknown_method_callback(methods::call);
 }

@@ -59,7 +59,7 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
     ),
     (
         "regex_escape",
-        "escapes a value as a regular expression that matches it literally",
+        "returns a regular expression that matches the value literally, in HAProxy or in a regex filter",
     ),
     (
         "regex_match",
@@ -71,7 +71,8 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
     ),
     (
         "regex_search",
-        "regex_search(pattern): returns the first match or its first group, or none",
+        "regex_search(pattern, group…): returns the first match, or a list of the given groups such as `\"\\\\1\"` or \
+         `\"\\\\g<name>\"`; none if nothing matches",
     ),
     ("sha256", "returns the SHA-256 digest as hex"),
     (
@@ -146,7 +147,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter("token", |value: &Value| escape_with(value, sink::token));
     env.add_filter("literal", |value: &Value| escape_with(value, sink::literal));
     env.add_filter("log_format", |value: &Value| escape_with(value, sink::log_format));
-    env.add_filter("regex_escape", |value: &Value| escape_with(value, sink::regex_literal));
+    env.add_filter("regex_escape", builtins::ansible::regex_escape);
     env.add_filter("raw", raw);
     env.add_filter("b64decode", b64decode_or);
     env.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
@@ -167,10 +168,9 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     let cache = Arc::clone(&patterns);
     env.add_filter(
         "regex_search",
-        move |text: &str, pattern: &str| -> Result<Value, Error> {
-            let found = compile(&cache, pattern)?.captures(text);
-            let found = found.and_then(|captures| captures.get(1).or_else(|| captures.get(0)));
-            Ok(found.map_or_else(|| Value::from(()), |found| Value::from(found.as_str())))
+        move |state: &State, text: &str, pattern: &str, groups: &[Value]| -> Result<Value, Error> {
+            let pattern = compile(&cache, pattern)?;
+            builtins::ansible::search(state, &pattern, text, groups)
         },
     );
     env.add_filter(

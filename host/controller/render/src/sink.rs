@@ -81,11 +81,6 @@ pub(crate) fn log_format(value: &str) -> Result<String, String> {
     literal(&value.replace('%', "%%"))
 }
 
-/// Escapes a value as a regular expression that matches it literally.
-pub(crate) fn regex_literal(value: &str) -> Result<String, String> {
-    literal(&regex::escape(value))
-}
-
 /// Validates a map key, which is the first word of a line.
 pub(crate) fn map_key(value: &str) -> Result<(), String> {
     if value.is_empty() {

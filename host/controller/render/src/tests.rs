@@ -13,6 +13,7 @@ mod metered_filters;
 mod parts;
 mod records;
 mod sensitive;
+mod shared_names;
 mod sinks;
 mod tls;
 mod trace;

@@ -107,6 +107,7 @@ fn string_method(state: &mut State, value: &Value, method: &str, args: &[Value])
             };
             return Ok(Value::from(Tuple::from(parts.map(Value::from))));
         }
+        "title" if args.is_empty() => return Ok(Value::from(title(text))),
         "format" => charge_bytes(state, formatted_size(text, args)?)?,
         "split" | "splitlines" => {
             let pieces = match args.first().and_then(Value::as_str) {
@@ -133,6 +134,22 @@ fn string_method(state: &mut State, value: &Value, method: &str, args: &[Value])
         value.clone()
     };
     pycompat::unknown_method_callback(state, &plain, method, args)
+}
+
+/// Capitalises each run of letters. The filter `title` differs, because its words can contain digits and punctuation.
+fn title(text: &str) -> String {
+    let mut titled = String::with_capacity(text.len());
+    let mut follows_letter = false;
+    for character in text.chars() {
+        if follows_letter {
+            titled.extend(character.to_lowercase());
+        } else {
+            titled.extend(character.to_uppercase());
+        }
+        follows_letter = character.is_lowercase() || character.is_uppercase();
+    }
+
+    titled
 }
 
 /// Returns an upper limit for the size of `pattern.format(args)`. Every number in a field may be a width.

@@ -5,6 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use minijinja::{Environment, Error, State, Value};
 use parking_lot::Mutex;
 
+use super::ansible;
 use crate::{
     filters::{MAX_PATTERNS, Patterns, compile},
     session::with,
@@ -39,10 +40,7 @@ pub(super) fn register(env: &mut Environment<'static>, patterns: &Patterns) {
         "regex_findall",
         move |state: &State, text: &str, pattern: &str| -> Result<Value, Error> {
             let regex = compile(&cache, pattern)?;
-            let matches = regex
-                .captures_iter(text)
-                .filter_map(|captures| captures.get(1).or_else(|| captures.get(0)));
-            list(state, matches.map(|found| found.as_str()))
+            ansible::find_all(state, &regex, text)
         },
     );
     let cache = Arc::clone(patterns);

@@ -62,7 +62,7 @@ fn log_format_doubles_percent_signs_and_literal_keeps_them() {
     .context(serde_json::json!({"v": "50%[x]"}));
     assert_eq!(
         text(&fixture.render("{}"), "haproxy.cfg"),
-        "global\n  x 50%%[x] 50%[x] 50%\\\\[x\\\\]\n"
+        "global\n  x 50%%[x] 50%[x] 50\\\\x25\\\\[x\\\\]\n"
     );
 }
 
