@@ -89,7 +89,7 @@ impl BuildOptions {
             Language::Rust => rust::build(&dir, pure)?,
             Language::Python => python::build(&dir, &tools()?)?,
             Language::Go => go::build(&dir)?,
-            Language::JavaScript => javascript::build(&dir, &tools()?, &grants)?,
+            Language::JavaScript => javascript::build(&dir, &tools()?, &grants, pure)?,
         };
         let BuildOutcome::Built(bytes) = outcome else {
             bail!(NegativeResult::new(format!(

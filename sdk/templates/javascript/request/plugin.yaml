@@ -9,8 +9,8 @@ config: {}
 limits:
   timeout: 5s
   memory: 128Mi
-# The component imports only haptic's own interfaces. The grants `clock` and `random` need `false`.
-pure: true
+# The component imports WASI's random numbers. With `true`, `crypto.getRandomValues` throws.
+pure: false
 # The time per request and what the plugin may use, as in an HAProxyPlugin.
 request:
   timeout: 100ms

@@ -31,7 +31,7 @@ const NO_PACKAGE: &str = "see the npm output above, check access to the package 
 const BROKEN: &str = "see the node output above and try again, with another Node.js version if it keeps failing";
 
 /// Builds `src/component.js` and its imports, including npm packages, for the world in the project's `wit/`.
-pub(super) fn build(project: &Path, tools: &Path, grants: &ManifestGrants) -> anyhow::Result<BuildOutcome> {
+pub(super) fn build(project: &Path, tools: &Path, grants: &ManifestGrants, pure: bool) -> anyhow::Result<BuildOutcome> {
     for part in ["src/component.js", "wit/world.wit"] {
         if !project.join(part).is_file() {
             bail!(
@@ -50,10 +50,15 @@ pub(super) fn build(project: &Path, tools: &Path, grants: &ManifestGrants) -> an
     let module = scratch.path().join("built.wasm");
     let mut node = Command::new("node");
     node.arg(installed.join("componentize.js")).arg(project).arg(&module);
-    node.arg(World::read(project)?.logging_import().unwrap_or_default())
+    let world = World::read(project)?;
+    node.arg(world.logging_import().unwrap_or_default())
         .current_dir(scratch.path());
-    node.args(grants.clock.then_some("clocks"))
-        .args(grants.random.then_some("random"));
+    node.args(grants.clock.then_some("clocks"));
+    if world.is_request_handler() {
+        // A handler must never take fixed numbers for random ones.
+        node.arg(if pure { "reject-random" } else { "random" });
+    }
+
     // componentize-js also writes diagnostics to stdout, so print them on failure.
     let built = tool::run(&mut node, NO_NODE)?;
     if !built.status.success() {

@@ -72,3 +72,38 @@ fn uses_every_grant(language: &str, path: &str, source: &str, native_test: &str)
     );
     Ok(())
 }
+
+#[test]
+#[ignore = "make test-tools"]
+fn a_javascript_handler_gets_real_random_numbers_or_none() -> Result<()> {
+    let author = Author::new()?;
+    author.run_ok(&[
+        "new",
+        "random",
+        "--language",
+        "javascript",
+        "--contract",
+        "request",
+        ".",
+    ])?;
+    let source = "import { respond } from './haptic-request.js';
+        export class Handler { handle() { return respond(200, { body: crypto.randomUUID() }); } }";
+    fs::write(author.at("src/plugin.js"), source)?;
+    let request = ["run", ".", "--request", "http://a/", "--limits", "timeout=60s"];
+
+    author.run_ok(&["build"])?;
+    let first = author.run(&request)?;
+    let second = author.run(&request)?;
+    ensure!(
+        first.out.contains("respond 200") && first.out != second.out,
+        "{first:?} {second:?}"
+    );
+
+    author.run_ok(&["build", "--pure"])?;
+    let pure = author.run(&request)?;
+    ensure!(
+        pure.code != 0 && format!("{pure:?}").contains("pure: false"),
+        "{pure:?}"
+    );
+    Ok(())
+}

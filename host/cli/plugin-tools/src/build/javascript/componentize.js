@@ -48,9 +48,10 @@ function withoutPropertyEscapes(code) {
 
 async function writeEntry() {
   await copyFile(new URL('runtime.js', import.meta.url), 'src/haptic-runtime.js');
-  const lines = ["import { connect, stopClock } from './haptic-runtime.js';", `export * from '${await mainModule()}';`];
+  const lines = ["import { connect, rejectRandom, stopClock } from './haptic-runtime.js';", `export * from '${await mainModule()}';`];
   if (loggingImport) lines.push(`import { log } from '${loggingImport}';`, 'connect(log);');
   if (!features.includes('clocks')) lines.push('stopClock();');
+  if (features.includes('reject-random')) lines.push('rejectRandom();');
   await writeFile('src/haptic-entry.js', lines.join('\n'));
   return resolve('src/haptic-entry.js');
 }

@@ -73,3 +73,11 @@ console.time = console.timeLog = console.timeEnd = () => {};
 export function stopClock() {
   performance.now = () => 0;
 }
+
+/** Replaces the secure random numbers, which are the same in every instance of a plugin that is built without WASI. */
+export function rejectRandom() {
+  const reject = () => {
+    throw new Error('secure random numbers need `pure: false` in plugin.yaml');
+  };
+  for (const name of ['getRandomValues', 'randomUUID']) Object.defineProperty(crypto, name, { value: reject });
+}
