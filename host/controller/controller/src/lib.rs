@@ -5,6 +5,7 @@
 mod accepted;
 mod archive;
 pub mod cluster;
+mod edit_backlog;
 pub mod standalone;
 
 pub use standalone::{RunMode, StandaloneError, StandaloneOptions, StandaloneReport, run_standalone};

@@ -193,3 +193,26 @@ fn merge(into: &mut Value, from: Value) {
         (into, from) => *into = from,
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
+async fn continuous_edits_take_effect() -> Result<()> {
+    let stack = Stack::start("edits", &haptic_e2e::cluster::stack::one_controller).await?;
+
+    // Each edit comes before the last one is active.
+    let edit = async {
+        let mut ticks = interval(Duration::from_millis(200));
+        for number in 0.. {
+            ticks.tick().await;
+            let rule = json!({ "template": format!("http-response set-header X-Edited yes\n# {number}\n") });
+            let patch = json!({ "spec": { "templateSnippets": { "frontend/92-edited": rule } } });
+            stack.configure(&patch).await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        edited = edit => edited?,
+        served = stack.wait_for_header("x-edited", "yes") => served?,
+    }
+    stack.env.close().await
+}

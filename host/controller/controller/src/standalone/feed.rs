@@ -32,6 +32,7 @@ use tokio_util::sync::CancellationToken;
 pub(super) use self::first_load::{FeedStart, FirstLoad, FirstLoader, OnInvalidConfig};
 use crate::{
     accepted::ConfigSource,
+    edit_backlog::EditBacklog,
     standalone::{
         StandInFactory, StandInTracker,
         feed::validation::{ConfigLoader, FetchRetry, LoadResult, ValidationTask, wait_for_result},
@@ -55,6 +56,7 @@ pub(super) struct Feed {
     awaits_modules: bool,
     modules: watch::Receiver<u64>,
     validation: Option<ValidationTask>,
+    backlog: EditBacklog,
     retry: FetchRetry,
     stand_in_factory: StandInFactory,
     /// The stand-ins in the active configuration's store.
@@ -100,6 +102,7 @@ impl Feed {
             awaits_modules: start.awaits_modules,
             modules,
             validation: None,
+            backlog: EditBacklog::default(),
             retry: start.retry,
             stand_in_factory: start.stand_in_factory,
             stand_ins: start.stand_ins,
@@ -199,8 +202,11 @@ impl Feed {
     fn start_validation(&mut self, objects: ConfigObjects) {
         self.retry.due = None;
         if let Some(validation) = &mut self.validation {
-            validation.outdated = true;
-            validation.cancel();
+            validation.has_successor = true;
+            if !self.backlog.is_overdue() {
+                self.backlog.record_cancelled();
+                validation.cancel();
+            }
             return;
         }
         self.last_validated = objects.clone();
@@ -225,7 +231,7 @@ impl Feed {
             module_wait,
             cancellation,
             pending_changes: Vec::new(),
-            outdated: false,
+            has_successor: false,
         });
         let name = self.compiled.get().name.clone();
         self.bus.publish(Event::ConfigParsed {
@@ -248,10 +254,21 @@ impl Feed {
             return;
         };
         self.awaits_modules = result.awaits_modules;
-        if validation.outdated {
-            let objects = ConfigObjects::select(self.cache.values().cloned());
-            return self.start_validation(objects);
+        if !validation.cancellation.is_cancelled() {
+            self.backlog.clear();
+            self.conclude(result, validation.pending_changes);
         }
+
+        if validation.has_successor {
+            self.start_validation(ConfigObjects::select(self.cache.values().cloned()));
+        } else {
+            // Pick up modules that arrived during the validation.
+            self.refresh_modules();
+        }
+    }
+
+    /// Activates or rejects a candidate. `pending_changes` have arrived since its store was populated.
+    fn conclude(&mut self, result: LoadResult, pending_changes: Vec<RawChange>) {
         let correlation = self.bus.correlate();
         let name = result.name;
         self.retry
@@ -260,7 +277,7 @@ impl Feed {
             Ok((mut accepted, source, stand_ins)) => {
                 self.active.send_replace(Arc::new(source));
                 self.stand_ins = stand_ins;
-                let pending = self.source.state(validation.pending_changes);
+                let pending = self.source.state(pending_changes);
                 let changes = [(self.stand_ins)(&pending), pending.changes].concat();
                 accepted.compiled.store.lock().sync(&changes);
                 accepted.fill_quarantine(&self.quarantine);
@@ -281,8 +298,6 @@ impl Feed {
                 });
             }
         }
-        // Pick up modules that arrived during the validation.
-        self.refresh_modules();
     }
 
     fn configure_debounce(&mut self) {

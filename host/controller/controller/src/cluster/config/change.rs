@@ -1,7 +1,7 @@
 //! The ConfigChangeHandler, which validates configuration changes while an iteration is active.
 //!
-//! It validates one candidate at a time, and a newer candidate cancels the running validation. An accepted snapshot
-//! goes to the ReloadAuthority. A rejected candidate is reported and changes nothing.
+//! It validates one candidate at a time, and a newer candidate cancels the running validation, unless edits have
+//! done so for too long. An accepted snapshot goes to the ReloadAuthority. A rejected candidate is reported and changes nothing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,10 +13,13 @@ use haptic_util::Backoff;
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::config::{
-    load::{AcceptedSnapshot, ConfigLoader, LoadError},
-    reload_authority::ReloadAuthority,
-    watch::{ConfigUpdates, ObservedConfig},
+use crate::{
+    cluster::config::{
+        load::{AcceptedSnapshot, ConfigLoader, LoadError},
+        reload_authority::ReloadAuthority,
+        watch::{ConfigUpdates, ObservedConfig},
+    },
+    edit_backlog::EditBacklog,
 };
 
 pub(crate) struct ConfigChangeHandler {
@@ -72,19 +75,34 @@ impl ConfigChangeHandler {
             rejected: false,
         };
         let mut task: Option<ValidationTask> = None;
+        let mut backlog = EditBacklog::default();
+        // Until then, newer configurations wait for the current candidate to become active or to be rejected.
+        let mut hold: Option<Instant> = None;
+        let mut rejections = self.config_state.subscribe();
         // Pick up changes made while the iteration was starting.
         self.config_updates.mark_changed();
         loop {
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
-                changed = self.config_updates.changed() => {
+                () = wait_for_release(hold, &mut rejections, &last.observed), if hold.is_some() => {
+                    hold = None;
+                    backlog.clear();
+                }
+                changed = self.config_updates.changed(), if hold.is_none() => {
                     if changed.is_err() {
                         break;
                     }
                     let newest = self.config_updates.borrow_and_update().clone();
                     let Some(observed) = newest else { continue };
                     if !observed.is_equivalent(&last.observed) {
+                        if last.rejected || last.observed.is_equivalent(&self.active) {
+                            backlog.clear();
+                        } else {
+                            backlog.record_cancelled();
+                        }
+                        let is_held = backlog.is_overdue() && !observed.is_equivalent(&self.active);
+                        hold = is_held.then(|| Instant::now() + MAX_HOLD);
                         last = LastCandidate { observed: observed.clone(), awaits_dependencies: false, retry: None, rejected: false };
                         self.handle_candidate(observed, &mut task);
                     } else if last.rejected && observed.has_other_credentials(&last.observed) {
@@ -221,6 +239,22 @@ impl ConfigChangeHandler {
     }
 }
 
+/// Waits until the hold expires, or the candidate is rejected. An accepted one ends the iteration.
+async fn wait_for_release(
+    hold: Option<Instant>,
+    states: &mut watch::Receiver<Arc<ConfigState>>,
+    candidate: &ObservedConfig,
+) {
+    let is_rejected = |state: &Arc<ConfigState>| {
+        let rejected = state.rejected.as_ref();
+        rejected.is_some_and(|rejected| rejected.inputs == candidate.inputs())
+    };
+    tokio::select! {
+        () = sleep_until_due(hold) => {}
+        _ = states.wait_for(is_rejected) => {}
+    }
+}
+
 async fn task_result(task: &mut Option<ValidationTask>) -> Result<AcceptedSnapshot, LoadError> {
     match task {
         Some(task) => (&mut task.result).await.unwrap_or_else(|error| Err(error.into())),
@@ -245,4 +279,6 @@ async fn cancel_and_join(task: Option<ValidationTask>) {
 
 /// Initial and maximum backoff for revalidating a candidate that waits for a dependency.
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(1));
+/// The longest time for which a candidate delays newer ones. Its iteration may wait for something that never comes.
+const MAX_HOLD: Duration = Duration::from_secs(30);
 const CRD_SETTLE_DELAY: Duration = Duration::from_secs(1);

@@ -37,8 +37,8 @@ pub(super) struct ValidationTask {
     pub(super) cancellation: Cancellation,
     /// The changes since the candidate's store was populated.
     pub(super) pending_changes: Vec<RawChange>,
-    /// Whether newer configuration objects have arrived, which makes the result stale.
-    pub(super) outdated: bool,
+    /// Whether newer configuration objects have arrived.
+    pub(super) has_successor: bool,
 }
 
 pub(super) struct LoadResult {
