@@ -11,6 +11,7 @@ mod fallback;
 mod fence;
 mod guards;
 mod late_write;
+mod lingering;
 mod load;
 mod old_workers;
 mod recover;
@@ -56,6 +57,7 @@ use crate::{
     sensitive::SensitiveFiles,
     sizing::Sizing,
     tree::{Tree, file_error},
+    tunnels::TunnelSweeper,
     watchdog::{Watchdog, WorkerHealth},
 };
 
@@ -111,6 +113,7 @@ pub struct AgentTask {
     binds: Option<BTreeSet<BindAddress>>,
     /// The addresses that HAProxy will listen on after the scheduled reload. `None` means unchanged.
     pending_binds: Option<Vec<BindAddress>>,
+    lingering: Vec<lingering::LingeringBackends>,
     deletions: Vec<Deletion>,
     delete_at: Option<Instant>,
     delete_backoff: Duration,
@@ -131,6 +134,7 @@ enum TaskEvent {
     WorkerReplaced,
     Load,
     Delete,
+    CheckLingering,
     Start,
     CheckOldWorkers,
     CleanUpChecks,
@@ -208,6 +212,7 @@ impl AgentTask {
             inventory: None,
             binds: None,
             pending_binds: None,
+            lingering: Vec::new(),
             deletions: Vec::new(),
             delete_at: None,
             delete_backoff: DELETE_BACKOFF.initial,
@@ -240,9 +245,12 @@ impl AgentTask {
     /// Runs until `shutdown` is cancelled, every handle is dropped, or an error occurs that is not specific to one
     /// request. HAProxy is left running.
     pub async fn run(mut self, shutdown: CancellationToken) -> Result<(), AgentError> {
-        // Dropping the set stops the watchdog.
-        let mut watchdog = JoinSet::new();
-        watchdog.spawn(self.watchdog.clone().run(self.watched.subscribe()));
+        // Dropping the set stops these tasks.
+        let mut tasks = JoinSet::new();
+        tasks.spawn(self.watchdog.clone().run(self.watched.subscribe()));
+        let sweeper = TunnelSweeper::new(self.launch.clone(), self.config.runtime_timeout);
+        tasks.spawn(sweeper.run(self.watched.subscribe()));
+
         loop {
             self.repair_if_unknown();
             self.schedule_check_cleanup();
@@ -258,6 +266,15 @@ impl AgentTask {
                     self.delete_at = None;
                     if self.observe_worker().await.is_some() {
                         self.retry_deletions().await;
+                    }
+                    Ok(())
+                }
+                TaskEvent::CheckLingering => {
+                    if self.observe_worker().await.is_some() {
+                        self.check_lingering().await;
+                    } else {
+                        // The reload that follows removes them.
+                        self.lingering.clear();
                     }
                     Ok(())
                 }
@@ -291,6 +308,7 @@ impl AgentTask {
         let exit = &self.exit;
         let load_at = self.load_at;
         let delete_at = self.delete_at;
+        let lingering_check_at = self.lingering_check_at();
         let start_at = self.start_at;
         let exited = async {
             match exit {
@@ -308,6 +326,7 @@ impl AgentTask {
             () = at(load_at) => TaskEvent::Load,
             request = self.inbox.recv() => TaskEvent::Request(request),
             () = at(delete_at) => TaskEvent::Delete,
+            () = at(lingering_check_at) => TaskEvent::CheckLingering,
             () = at(start_at) => TaskEvent::Start,
         }
     }
@@ -328,7 +347,7 @@ impl AgentTask {
                 });
             }
             AgentRequest::Serving { reply } => {
-                let pending_deletes = Some(self.deletions.len());
+                let pending_deletes = Some(self.pending_deletions().count());
                 let failed_checks = FailedCheck::digest(&self.failed_checks());
                 let running_plan = self.running_plan();
                 let _ = reply.send(Serving {
@@ -439,7 +458,7 @@ impl AgentTask {
             files: (*self.tree.files).clone(),
             inventory: self.inventory.clone().unwrap_or_default(),
             reload_pending: self.record.reload_pending,
-            pending_deletes: self.deletions.iter().map(ToString::to_string).collect(),
+            pending_deletes: self.pending_deletions().map(|deletion| deletion.to_string()).collect(),
             failed_checks: self.failed_checks(),
             reloads: self.reloads,
             last_apply: self.last_apply.clone(),

@@ -29,6 +29,7 @@ mod sizing;
 mod step;
 mod traffic;
 mod tree;
+mod tunnels;
 mod watchdog;
 
 use std::{

@@ -16,6 +16,8 @@ use libc::{
 const DESCRIPTORS_PER_STEP: RawFd = 512;
 const IDLE_SECONDS: u32 = 3;
 const ESTABLISHED: u8 = 1;
+/// The peer has acknowledged the end of our output, and has not ended its own.
+const FIN_WAIT_2: u8 = 5;
 
 /// A repeated scan of all file descriptors of the process.
 #[derive(Default)]
@@ -58,6 +60,23 @@ impl Scan {
             }
         }
         self.remaining > 0
+    }
+}
+
+/// Ends the input of a connection whose output has ended, as if the backend had closed it. The local port guards against
+/// a descriptor that HAProxy has reused.
+#[expect(unsafe_code, reason = "see the crate's documentation")]
+pub fn end_input(socket: RawFd, local_port: u16) {
+    // Both address families have the port after the family.
+    let mut address = [0_u8; 4];
+    let mut length: socklen_t = 4;
+    // SAFETY: The kernel writes at most `length` bytes. It rejects a descriptor that is closed or no socket.
+    let result = unsafe { libc::getsockname(socket, address.as_mut_ptr().cast(), &raw mut length) };
+    let has_port = result == 0 && address[2..] == local_port.to_be_bytes();
+
+    if has_port && matches!(option(socket, IPPROTO_TCP, TCP_INFO), Some([FIN_WAIT_2, ..])) {
+        // SAFETY: The descriptor stays open, so HAProxy still owns and closes it.
+        unsafe { libc::shutdown(socket, libc::SHUT_RD) };
     }
 }
 

@@ -112,6 +112,13 @@ fn start(lua: &Lua, (settings, max_headers): (String, usize)) -> mlua::Result<Ta
             "scan_sockets",
             lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?,
         ),
+        (
+            "end_input",
+            lua.create_function(|_, (socket, port)| {
+                backend_sockets::end_input(socket, port);
+                Ok(())
+            })?,
+        ),
         ("resume_upload", bind(lua, &worker, upload::resume)?),
         ("review_response", bind(lua, &worker, respond::review_response)?),
         ("replace_error", bind(lua, &worker, respond::replace_error)?),

@@ -21,6 +21,7 @@ mod limits;
 pub(crate) mod lines;
 mod old_worker;
 mod response;
+mod streams;
 mod token;
 
 use std::{
@@ -43,6 +44,7 @@ pub use describe::describe;
 pub use limits::{BATCH_BYTES, COMMAND_WORDS, CRT_LIST_WORDS, REQUEST_BYTES, check_limits};
 pub use old_worker::{OldWorker, OldWorkerError};
 pub use response::RuntimeResponse;
+pub use streams::{Stream, TunnelProgress, WorkerStreams};
 pub use token::{UnsafeToken, check_token};
 
 /// Maximum size of a response.
@@ -143,6 +145,30 @@ pub enum RuntimeError {
     },
     #[error("invalid port {0}: must be between 1 and 65535")]
     Port(u16),
+}
+
+// === impl Deletion ===
+
+impl Deletion {
+    /// Returns the deletion that an operation leaves pending.
+    pub fn from_op(op: &Op) -> Option<Self> {
+        match op {
+            Op::ServerDel {
+                backend,
+                server,
+                keywords,
+            } => Some(Self::Server {
+                backend: backend.to_string(),
+                server: server.to_string(),
+                keywords: keywords.clone(),
+            }),
+            Op::BackendDel { name, profile } => Some(Self::Backend {
+                name: name.to_string(),
+                profile: profile.as_deref().map(str::to_owned),
+            }),
+            _ => None,
+        }
+    }
 }
 
 // === impl RuntimeClient ===

@@ -6,9 +6,9 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use haptic_haproxy::runtime::{Deletion, DeletionState, Executed, RuntimeError};
+use haptic_haproxy::runtime::{Deletion, DeletionState};
 use haptic_model::{Keyword, Op, Reason, ReasonCode};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use crate::{
@@ -19,26 +19,10 @@ use crate::{
 /// Under continuous change, deletions are batched for this long, because each batch opens two connections to the
 /// worker.
 const BATCH_WINDOW: Duration = Duration::from_millis(200);
-/// A request looks up its backend before a subrequest or a second hop, and connects to it only afterwards.
-const UNPUBLISH_GRACE: Duration = Duration::from_millis(100);
 
 // === impl AgentTask ===
 
 impl AgentTask {
-    /// Runs the operations, with a pause between the changes of the maps and the removal of backends.
-    pub(crate) async fn execute_gracefully(&self, ops: &[Op]) -> Result<Executed, RuntimeError> {
-        let Some(first @ 1..) = ops.iter().position(|op| matches!(op, Op::BackendUnpublish { .. })) else {
-            return self.runtime.execute(ops, self.tree.base()).await;
-        };
-        let switched = self.runtime.execute(&ops[..first], self.tree.base()).await?;
-        sleep(UNPUBLISH_GRACE).await;
-        let removed = self.runtime.execute(&ops[first..], self.tree.base()).await?;
-        Ok(Executed {
-            ops: switched.ops + removed.ops,
-            deferred: [switched.deferred, removed.deferred].concat(),
-        })
-    }
-
     /// Retries all pending deletions in one batch.
     pub(crate) async fn retry_deletions(&mut self) {
         self.delete_at = None;
@@ -87,6 +71,7 @@ impl AgentTask {
     /// Retries pending deletions if any of them holds a name that `ops` needs. Returns the reason for a reload if a
     /// conflict remains.
     pub(crate) async fn resolve_name_conflicts(&mut self, ops: &[Op]) -> Option<Reason> {
+        self.release_lingering(ops).await;
         find_conflict(&self.deletions, ops)?;
         self.retry_deletions().await;
         find_conflict(&self.deletions, ops)

@@ -136,6 +136,7 @@ impl AgentTask {
         self.load_at = None;
         self.delete_at = None;
         self.old_worker_check_at = None;
+        self.lingering.clear();
         self.deletions.clear();
         self.watched.send_replace(None);
     }

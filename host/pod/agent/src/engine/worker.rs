@@ -97,6 +97,7 @@ impl AgentTask {
             .backends(worker)
             .await?
             .into_iter()
+            .filter(|backend| !self.is_lingering(&backend.name))
             .map(live_backend)
             .collect();
         Ok(WorkerAudit {
@@ -166,6 +167,7 @@ impl AgentTask {
     pub(crate) fn set_running(&mut self, running: Option<Running>) {
         let is_new_worker = self.running.map(|before| before.worker) != running.map(|now| now.worker);
         if is_new_worker {
+            self.lingering.clear();
             self.deletions.clear();
             self.config.metrics.set_pending_deletes(0);
             self.delete_at = None;

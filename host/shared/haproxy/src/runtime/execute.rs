@@ -162,25 +162,9 @@ impl ScriptRun<'_> {
                 self.push(command).await?;
             }
         }
+        self.done.deferred.extend(Deletion::from_op(op));
         match op {
-            Op::ServerDel {
-                backend,
-                server,
-                keywords,
-            } => {
-                let backend = backend.to_string();
-                let server = server.to_string();
-                self.done.deferred.push(Deletion::Server {
-                    backend,
-                    server,
-                    keywords: keywords.clone(),
-                });
-            }
-            Op::BackendDel { name, profile } => {
-                let name = check_token(name)?.to_owned();
-                let profile = profile.as_deref().map(str::to_owned);
-                self.done.deferred.push(Deletion::Backend { name, profile });
-            }
+            Op::BackendDel { name, .. } => _ = check_token(name)?,
             Op::MapAdd { map, key, value } => {
                 // An existing entry with the same key would shadow the new one, so delete the key before first adding
                 // it.

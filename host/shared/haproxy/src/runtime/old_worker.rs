@@ -18,7 +18,8 @@ use haptic_model::{Digest, FilePath, GuardChanges};
 use thiserror::Error;
 
 use crate::runtime::{RuntimeError, lines};
-use relay::{Edit, Relay};
+use relay::Edit;
+pub(super) use relay::Relay;
 
 /// The known state of one old worker.
 #[derive(Debug)]

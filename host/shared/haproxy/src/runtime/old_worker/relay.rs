@@ -23,10 +23,10 @@ const COMMAND_OVERHEAD: usize = 48;
 
 /// The path to one worker.
 #[derive(Debug)]
-pub(super) struct Relay {
-    pub(super) socket: PathBuf,
-    pub(super) pid: u32,
-    pub(super) timeout: Duration,
+pub(crate) struct Relay {
+    pub(crate) socket: PathBuf,
+    pub(crate) pid: u32,
+    pub(crate) timeout: Duration,
 }
 
 /// A change to one entry.
@@ -83,7 +83,7 @@ impl Relay {
     }
 
     /// Runs a command whose response starts with `start`.
-    async fn query(&self, command: String, start: &str) -> Result<String, RuntimeError> {
+    pub(crate) async fn query(&self, command: String, start: &str) -> Result<String, RuntimeError> {
         let response = self.send(std::slice::from_ref(&command)).await?.remove(0);
         if response.failed() || !response.text.starts_with(start) {
             return Err(response.to_error(&command));
@@ -103,7 +103,7 @@ impl Relay {
     }
 
     /// Runs all commands, even if some fail, and returns one response for each.
-    pub(super) async fn attempt(&self, commands: &[String]) -> Result<Vec<RuntimeResponse>, RuntimeError> {
+    pub(crate) async fn attempt(&self, commands: &[String]) -> Result<Vec<RuntimeResponse>, RuntimeError> {
         let mut responses = Vec::with_capacity(commands.len());
         for batch in batches(commands) {
             responses.extend(self.send(batch).await?);
