@@ -168,8 +168,8 @@ impl Route {
             .into_iter()
             .chain(self.matching.order())
             .collect();
-        entries.guard_all_spellings(format!("{listener}|"));
-        let decoded = decoded_path(&lookup.path).filter(|_| entries.guard);
+        let covers_all_spellings = self.guard_all_spellings(format!("{listener}|"), &mut entries);
+        let decoded = decoded_path(&lookup.path).filter(|_| covers_all_spellings);
         for spelling in decoded
             .map(|path| Lookup { path, ..lookup.clone() })
             .iter()
@@ -178,6 +178,17 @@ impl Route {
             self.add_candidates(listener, spelling, &mut entries)?;
         }
         Ok(entries)
+    }
+
+    /// Makes HAProxy apply access control and limits to every spelling of the path. Returns whether there are any.
+    fn guard_all_spellings(&self, scope: String, entries: &mut RouteEntries) -> bool {
+        // The library `ingress-nginx` has one entry for all hosts.
+        let needs_entry = |target: &Target| target.has_limits() && target.filters.nginx.is_none();
+        let is_guarded = entries.guard || self.targets.iter().any(needs_entry);
+        if is_guarded {
+            entries.add("decoded-hosts.map", scope, Some("true".to_owned()));
+        }
+        is_guarded
     }
 
     fn add_candidates(&self, listener: &str, lookup: &Lookup, entries: &mut RouteEntries) -> Result<(), String> {
@@ -344,7 +355,7 @@ impl Route {
 
     fn add_host(&self, host: &str, lookup: &Lookup, entries: &mut RouteEntries) {
         let encode_key = |path: &str| encode_key(host, path);
-        entries.guard_all_spellings(encode_key(""));
+        self.guard_all_spellings(encode_key(""), entries);
         for (map, key) in lookup
             .keys()
             .into_iter()
@@ -424,12 +435,5 @@ impl RouteEntries {
             value: Some(value),
             join: Some('^'),
         });
-    }
-
-    /// Makes HAProxy apply a guard to every spelling of its path.
-    fn guard_all_spellings(&mut self, scope: String) {
-        if self.guard {
-            self.add("decoded-hosts.map", scope, Some("true".to_owned()));
-        }
     }
 }

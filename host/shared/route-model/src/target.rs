@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, Filters, Fragments, Level, ListedFacts, Policy, policy::is_default, text};
+use crate::{Check, Filters, Fragments, Level, Limits, ListedFacts, Policy, policy::is_default, text};
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
@@ -52,6 +52,8 @@ pub struct StoredSettings {
     parameters: Vec<String>,
     backends: Vec<String>,
     needs_policy_rules: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    has_limits: bool,
 }
 
 impl Target {
@@ -96,6 +98,7 @@ impl Target {
                 parameters: target.parameters(&mut |value| fragments.shorten(value)),
                 backends: target.backends().skip(1).map(str::to_owned).collect(),
                 needs_policy_rules: target.needs_policy_rules(),
+                has_limits: target.has_limits(),
             };
             target.guard = target.restricts_access();
             target.stored = Some(stored);
@@ -114,6 +117,29 @@ impl Target {
 
     pub fn restricts_access(&self) -> bool {
         self.guard || !self.checks.is_empty() || self.policy.restricts_access()
+    }
+
+    /// Returns whether it limits a client's requests or the size of their bodies.
+    pub fn has_limits(&self) -> bool {
+        self.stored.as_ref().is_some_and(|stored| stored.has_limits)
+            || self.body_limit().is_some()
+            || self.client_limits().next().is_some()
+    }
+
+    /// Returns whether a request that passes this target's limits would pass those of `other` too.
+    pub fn has_limits_of(&self, other: &Self) -> bool {
+        let max_bytes = |target: &Self| target.body_limit().unwrap_or(u64::MAX);
+        let is_own = |limits| self.client_limits().any(|own| own == limits);
+        max_bytes(self) <= max_bytes(other) && other.client_limits().all(is_own)
+    }
+
+    fn body_limit(&self) -> Option<u64> {
+        self.filters.body.filter(|bytes| *bytes > 0)
+    }
+
+    fn client_limits(&self) -> impl Iterator<Item = &Limits> {
+        let outer = self.policy.guards.iter().flat_map(|access| &access.limits);
+        outer.chain(&self.policy.limits)
     }
 
     /// Returns the target's text. `route` is the name of its route in logs.

@@ -306,7 +306,7 @@ impl<'a> PolicyEvaluation<'a> {
         }
         self.environment
             .note(format_args!("a rewrite with the pattern {pattern} changes the path"));
-        self.rules.path = self.expand(path)?.into();
+        self.rules.path = self.expand_with(path, None, <[u8]>::to_vec)?.into();
         self.rules.query = query.into();
         self.rules.is_rewritten = true;
         self.rules.has_moved = true;

@@ -39,8 +39,17 @@ fn escape_except(text: &[u8], kept: &[u8]) -> Vec<u8> {
 }
 
 impl PolicyEvaluation<'_> {
+    /// Expands a text. The `$5` of `US$5` stays text if no pattern has that group, unless the route follows nginx.
     pub(super) fn expand(&mut self, text: &str) -> PolicyResult<Vec<u8>> {
-        self.expand_with(text, None, <[u8]>::to_vec)
+        let is_missing = |part| matches!(part, TemplatePart::Group(index) if index >= self.rules.groups.len());
+        let has_snippets = self.target.model.policy.path.is_some();
+        if self.target.is_nginx() || has_snippets || !parts(text).any(is_missing) {
+            return self.expand_with(text, None, <[u8]>::to_vec);
+        }
+
+        let mut groups = self.rules.groups.clone();
+        groups.extend((groups.len()..10).map(|index| format!("${index}").into_bytes()));
+        self.expand_with(text, Some(&groups), <[u8]>::to_vec)
     }
 
     /// Expands a text with `groups`, or else with those of the latest match. They are written by `escape`.

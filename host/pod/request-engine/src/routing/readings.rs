@@ -111,6 +111,7 @@ impl Router<'_> {
             return Ok(target);
         }
         let mut protection = TargetProtection::decode(self.engine, TargetText::split(&target))?;
+        let mut others = vec![Rc::clone(&target)];
         for interpretation in paths::other_interpretations(path, if listener.is_some() { path } else { routed }) {
             if protection == Some(TargetProtection::Closed) {
                 break;
@@ -118,6 +119,7 @@ impl Router<'_> {
             let Some(other) = self.find_interpretation_target(listener, &interpretation, &target)? else {
                 continue;
             };
+            others.push(Rc::clone(&other));
             let Some(other_protection) = TargetProtection::decode(self.engine, TargetText::split(&other))? else {
                 continue;
             };
@@ -134,7 +136,35 @@ impl Router<'_> {
             target = other;
             protection = Some(other_protection);
         }
-        Ok(target)
+        self.apply_limits(target, protection.as_ref(), &others)
+    }
+
+    /// Returns a target with this protection that has the limits of all `others`, or else the backend for status 400.
+    fn apply_limits(
+        &mut self,
+        target: Rc<str>,
+        protection: Option<&TargetProtection>,
+        others: &[Rc<str>],
+    ) -> Result<Rc<str>, Interrupt> {
+        if protection == Some(&TargetProtection::Closed) || others.iter().all(|other| *other == target) {
+            return Ok(target);
+        }
+
+        let parse = |text: &str| self.engine.target(TargetText::split(text).parameters);
+        let parsed: Vec<_> = others.iter().map(|other| parse(other)).collect::<Result<_, _>>()?;
+        for candidate in std::iter::once(&target).chain(others) {
+            let own = parse(candidate)?;
+            let has_all_limits = parsed.iter().all(|other| own.model.has_limits_of(&other.model));
+            let own_protection = TargetProtection::decode(self.engine, TargetText::split(candidate))?;
+            if has_all_limits && own_protection.as_ref() == protection {
+                return Ok(Rc::clone(candidate));
+            }
+        }
+
+        self.environment.note(format_args!(
+            "a backend may read the path as that of a route with other limits"
+        ));
+        Ok(AMBIGUOUS_BACKEND.into())
     }
 }
 
