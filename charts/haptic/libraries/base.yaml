@@ -20,6 +20,7 @@ spec:
     connect_timeout: 1s
     lost_backend_seconds: 5
     backend_idle_seconds: 4
+    half_closed_seconds: 15
     http2_check_milliseconds: 700
     client_timeout: 50s
     server_timeout: 50s
@@ -135,7 +136,7 @@ spec:
       x-kubernetes-int-or-string: true
       format: haproxy-duration
     connect_timeout:
-      description: The timeout for each attempt to connect to a backend, including its TLS handshake.
+      description: The timeout for each attempt to connect to a backend, including its TLS handshake. With the default, the bundled routing allows a TLS backend 5 s.
       x-kubernetes-int-or-string: true
       format: haproxy-duration
     backend_idle_seconds:
@@ -153,6 +154,10 @@ spec:
       type: integer
       minimum: 0
       maximum: 120
+    half_closed_seconds:
+      description: The agent closes a WebSocket that one side has closed, after at least this and at most twice this time without data. 0 leaves that to `tunnel_timeout`.
+      type: integer
+      minimum: 0
     client_timeout:
       description: How long a client may be silent during a request.
       x-kubernetes-int-or-string: true
@@ -397,6 +402,8 @@ spec:
         tune.memory.hot-size 2097152
         # Each stream to a backend has its own HTTP/2 connection, so that an unread response holds up no other.
         tune.h2.be.max-concurrent-streams 1
+        # The agent closes idle upgraded connections that one side has closed.
+        set-var proc.haptic_half_closed_seconds int({{ half_closed_seconds }})
         {{ global }}
 
       defaults haptic-tcp
@@ -520,6 +527,12 @@ spec:
           {% set own = result_of(lines_in, texts, "timeout", "connect") | map("last") | list %}
           {{ returns(own | last if own else collected("_connection-reuse", "connect-timeout") | first) }}
         {% endmacro %}
+    _early-responses:
+      template: |
+        {# After a response that precedes the end of its request, HAProxy discards the rest of the body, and may then overlook the next
+           request. tests/tools/early-response.py shows that. Only the debug text of an HTTP/1 stream has the state of the request. #}
+        # An HTTP/1 connection is not reused after an early response.
+        http-after-response set-header Connection close if !{ var(txn.is_reusable) -m bool } { status ge 200 } { fs.debug_str(1) -m reg req.state=MSG_(?!DONE) }
     _frontend:
       template: |
         {% from "_own-logging" import find_logging, keep_counting, usual_logging %}
@@ -1076,6 +1089,7 @@ spec:
         {% endcall %}
     frontend/20-responses:
       template: |
+        {% include "_early-responses" %}
         {% if server_header %}
         http-after-response set-header Server {{ server_header | log_format }}
         {% endif %}
@@ -1140,11 +1154,11 @@ spec:
         {% macro allow_connection_reuse(defaults) %}
           {% from "_connections" import configures_checks, own_handling %}
           {% from "_stages" import has_engine %}
-          {% if not defaults | directives("http-reuse") %}{{ emit("_connection-reuse", key=["first"]) }}{% endif %}
+          {% if not defaults | directives("http-reuse") %}{{ emit("_connection-reuse", key=["first"]) }}{% endif +%}
           {% if result_of(has_engine) and defaults | directives(own_handling) | length <= error_pages | length %}
             {{ emit("_connection-reuse", key=["unsafe"]) }}
           {% endif %}
-          {% if not result_of(configures_checks, [defaults]) %}{{ emit("_connection-reuse", key=["checks"]) }}{% endif %}
+          {% if not result_of(configures_checks, [defaults]) %}{{ emit("_connection-reuse", key=["checks"]) }}{% endif +%}
           {% set timeouts = [connect_timeout] + defaults | directives("timeout", "connect") | map("last") | list %}
           {{ emit("_connection-reuse", key=["connect-timeout"], value=timeouts | last) }}
         {% endmacro %}

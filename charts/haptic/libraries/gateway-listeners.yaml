@@ -39,7 +39,7 @@ spec:
             {% set tls.options = dict(tls.options, ca_file=ca_file(port.files ~ "_clients.pem", result_of(join_pem, port.client_authorities, "ca.crt")),
                 crl_file=crl_file(port.files ~ "_revoked.pem", result_of(join_pem, port.client_revocations, "ca.crl")) if port.client_revocations else none,
                 verify="required" if required else "optional", ca_ignore_err=none if required else "all", crt_ignore_err=none if required else "all") %}
-            {{- map_entry("haptic-client-validation.map", key=name, value="required" if required else "optional") -}}
+            {% do map_entry("haptic-client-validation.map", key=name, value="required" if required else "optional") %}
             {% if required %}
           acl gateway_mtls so_name -m str {{ name }}
             {% endif %}
@@ -69,14 +69,14 @@ spec:
           {% for rank, own, name, listener in collected("gateway-sockets", key)[:64] %}
         {{- status((resources.listenersets if rank else resources.gateways).get_single(own, name),
                 {"conditions": failed, "listeners": [{"name": listener, "conditions": failed}]}, when="failed") -}}
-          {% endfor %}
+          {% endfor +%}
         {{ bind_socket(frontend, key[0], collected("gateway-ports", key) | first, mode, by_sni and mode != "sni") }}
         {% endfor %}
         {% endmacro %}
     _gateway-listener-hosts:
       template: |
         {% from "route-declarations" import add_listener %}
-        {% for entry in entries %}{{ add_listener(*entry) }}{% endfor %}
+        {% for entry in entries %}{{ add_listener(*entry) }}{% endfor +%}
     _lookup-hop-name:
       template: |
         {% from "_gateway" import hop_name %}

@@ -25,6 +25,11 @@ spec:
       resources: ingressclasses
       indexBy:
       - metadata.name
+    namespaces:
+      apiVersion: v1
+      resources: namespaces
+      indexBy:
+      - metadata.name
     services:
       apiVersion: v1
       resources: services
@@ -321,6 +326,12 @@ spec:
   templateSnippets:
     units/37-haptic-backend-lines:
       template: '{{ translate("haptic:units/37-haptic-backend-lines", none) }}'
+    units/38-haptic-access-keys:
+      template: '{{ translate("haptic:units/38-haptic-access-keys", none) }}'
+    _namespace-keys:
+      template: '{{ translate("haptic:_namespace-keys", item) }}'
+    _class-keys:
+      template: '{{ translate("haptic:_class-keys", item) }}'
     units/39-route-policies:
       template: '{{ translate("haptic:units/39-route-policies", none) }}'
     _route-policy-targets:
@@ -365,6 +376,10 @@ spec:
       template: |
         {# Prints the `rules` in which a backend differs from a plain one. #}
         {% if rules.route_retry %}{% include "_gateway-retries" %}{% endif %}
+        {# The default is short, so that a lost pod costs little time. A busy server needs more for a handshake. #}
+        {% if rules.has_tls and "1s" in collected("_connection-reuse", "connect-timeout") and "connect" not in (rules.timeouts or []) | map("first") %}
+        timeout connect 5s
+        {% endif %}
         {% if rules.has_route_timeouts %}{% include ["route-policies-backend", "routing-backend"] ignore missing %}{% endif %}
         {% if rules.has_affinity %}cookie haptic-affinity insert indirect dynamic{% endif +%}
         {% if rules.retry_on %}retry-on {{ rules.retry_on.conditions | words }}{% endif +%}
@@ -478,7 +493,7 @@ spec:
               {% for entry in translate("haptic_ingress_certificate", {"metadata": select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]),
                   "spec": spec or {}, "names": tls.hosts or certificate_names(pem), "extra_hosts": extra_hosts,
                   "subjects": certificate_names(pem) if is_like_nginx else []}) %}
-                {% if entry.ca %}{% include "_client-ca" %}{% else %}{{ crt_list_entry("https.crtlist", pem, sni=entry.sni) }}{% endif %}
+                {% if entry.ca %}{% include "_client-ca" %}{% else %}{{ crt_list_entry("https.crtlist", pem, sni=entry.sni) }}{% endif +%}
               {% endfor %}
             {% endif %}
           {% endcall %}
@@ -568,10 +583,10 @@ spec:
         {# Returns the operator's lines for an HTTP backend. #}
         {% set wanted, owner = key %}
         {% set text %}
-          {%- include "_route-backend" %}
+          {%- include "_route-backend" +%}
           {% if owner == "ingress" %}
             {{- hook("ingress-backend-lines", variables={"item": item, "backend": wanted}) }}
-            {%- with backend = wanted %}{% include "ingress-backend-rules" %}{% endwith %}
+            {%- with backend = wanted %}{% include "ingress-backend-rules" %}{% endwith +%}
           {% endif %}
         {% endset %}
         {{ returns(text) }}
@@ -582,7 +597,7 @@ spec:
     _lookup-raw-text:
       template: |
         {% call try_part(field=name) %}
-          {% if untrusted_tenants %}{{ fail("the setting untrusted_tenants does not allow HAProxy directives", hint="remove the annotation") }}{% endif %}
+          {% if untrusted_tenants %}{{ fail("the setting untrusted_tenants does not allow HAProxy directives", hint="remove the annotation") }}{% endif +%}
           {{ "" | raw }}{{ returns(true) }}
         {% endcall %}
     _lookup-rules:
@@ -599,7 +614,7 @@ spec:
         {{ returns(secret and pem and (result_of(declare_key_pair, secret, name) if keyword == "crt" else ca_file(name, pem))) }}
     _lookup-yaml:
       template: |
-        {% call try_part(field=name, at="metadata.annotations['" ~ name | replace("annotation ", "") ~ "']") %}{{ returns(key[0] | fromyaml) }}{% endcall %}
+        {% call try_part(field=name, at="metadata.annotations['" ~ name | replace("annotation ", "") ~ "']") %}{{ returns(key[0] | fromyaml) }}{% endcall +%}
     _private-networks:
       template: |
         {% set private_networks = ["10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1", "fc00::/7"] %}
@@ -656,6 +671,13 @@ spec:
           {% include "ingress-retries" +%}
           {% include "_last-rules" %}
         {% endcall %}
+        {% for purpose, has_route_timeouts in [["an Ingress with TLS to its pods", false], ["a route with TLS to its pods", true]] if haproxy.at_least(3, 4) %}
+          {% call profile(from="haptic", balance="roundrobin", purpose=purpose) %}
+            {% include "ingress-retries" +%}
+            {% with rules = {"has_tls": true, "has_route_timeouts": has_route_timeouts} %}{% include "_backend-rules" %}{% endwith %}
+            {% include "_last-rules" %}
+          {% endcall %}
+        {% endfor %}
     ingress-backend-rules:
       template: |
         {# Replace this snippet to add rules to each HTTP backend of the Ingress `item`. `backend` has its `name`, `service` and `port`. #}

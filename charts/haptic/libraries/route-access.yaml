@@ -159,8 +159,8 @@ spec:
         {% set result = secrets | selectattr("error") | first or declare_request_check(dict(
             select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
             secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls)) %}
-        {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif %}
-        {% if result.id is defined and settings | dig("cookie_domain") %}{{ emit("_cookie-domains", key=["all"]) }}{% endif %}
+        {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif +%}
+        {% if result.id is defined and settings | dig("cookie_domain") %}{{ emit("_cookie-domains", key=["all"]) }}{% endif +%}
         {{ returns({"Err": result.error} if result.error else {"Ok": {"id": result.id, "reads_body": result.reads_body is true,
             "body_bytes": result.body_bytes, "accepts_partial_body": result.accepts_partial_body, "sees_responses": result.sees_responses,
             "name": "plugin:" ~ check.plugin if check.kind == "plugin" else "jwt-or-oidc" if settings | dig("bearer") else check.kind,

@@ -73,15 +73,14 @@ spec:
         # The limit of concurrent requests.
         http-request track-sc3 var(txn.connection_key) table haptic-connections
         {# By the time of the action, the count could include later requests of other threads. #}
-        http-request set-var(txn.connection_count) sc_conn_cur(3) if { var(txn.waits) -m str connections }
-        http-request lua.decide if { var(txn.waits) -m str connections }
+        http-request lua.decide if { var(txn.waits) -m str connections } { sc_conn_cur(3),set-var(txn.connection_count) -m found }
         {% endmacro %}
         {{ count_connection() }}
         {% set has_checks = emitted_anywhere("_request-checks") %}
         {% if has_checks %}
         {% set messages %}{% include "_request-host-messages" %}{% endset %}
         filter spoe engine haptic-checks config {{ file("request-host.conf", messages) }}
-        {% for object in outer %}{{ run_checks(object) }}{% endfor %}
+        {% for object in outer %}{{ run_checks(object) }}{% endfor +%}
         {% endif %}
         {% for name, agent in firewall_agents | default({}) | dictsort %}
         {% set messages %}{% include "_firewall-messages" %}{% endset %}
@@ -89,7 +88,7 @@ spec:
         {% endfor %}
         {% if outer %}{% include "_firewall-rules" ignore missing %}{% endif %}
         {% if outer and (has_checks or firewall_agents is defined and firewall_agents) %}{{ count_connection() }}{% endif +%}
-        {% if has_checks %}{{ run_checks("the route") }}{% endif %}
+        {% if has_checks %}{{ run_checks("the route") }}{% endif +%}
         {% include "_firewall-rules" ignore missing %}
         {% if has_checks and "responses" in request_plugin_features() %}
         {% set is_changed %}if { var(txn.response_checks) -m found } !{ var(txn.checks.result) -m str unchanged }{% endset %}
@@ -164,7 +163,7 @@ spec:
         {# The host enforces each check's deadline. `timeout processing` covers a host that does not respond. #}
         {% set features = request_plugin_features() %}
         {% set reviews = ["reply", "response"] if "responses" in features else [] %}
-        {% set record %}log=var(txn.checks.log) time_us=var(txn.checks.time_us){% if reviews %} contexts=var(txn.checks.contexts){% endif %}
+        {% set record %}log=var(txn.checks.log) time_us=var(txn.checks.time_us){% if reviews %} contexts=var(txn.checks.contexts){% endif -%}
         {% if features | select("startingwith", "log:") | list %} fields=var(txn.checks.fields){% endif %}{% endset %}
         [haptic-checks]
         spoe-agent haptic-checks

@@ -227,6 +227,11 @@ spec:
         core.register_action("set_reply_status", { "http-after-res" }, function(txn)
           txn.http:res_set_status(tonumber(txn:get_var("txn.decision"):match("%d+")))
         end)
+
+        -- The agent calls this for an idle tunnel that the client has closed, on which `shutdown session` has no effect.
+        core.register_cli({ "haptic", "end-input" }, "haptic end-input <fd> <port> : end a half-closed tunnel", function(_, _, _, socket, port)
+          engine.end_input(tonumber(socket), tonumber(port))
+        end)
     route-deadlines.lua:
       template: |
         -- Deadlines and retries behind the hop of the backend haptic-timed. All times are in milliseconds.
@@ -355,6 +360,8 @@ spec:
         {%- endset %}
         {# No rule follows these in the backend. #}
         http-request allow if { method GET HEAD OPTIONS } !{{ is_http2 }}
+        # The handshake of NTLM and Negotiate needs the client's connection, and their servers read the body after a 401.
+        http-request set-var(txn.is_reusable) bool(true) if { req.fhdr(authorization) -i -m beg ntlm negotiate }
         {# The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
         # A request that must not run twice gets 502 if its reused connection fails. Where that is impossible, it gets a new one.
         http-request set-var(txn.needs_new_connection) int(1) if {{ needs_new_connection }}
@@ -469,7 +476,7 @@ spec:
         http-request set-var-fmt(req.facts) "{{ ([_stages | first, _stages | last] + options) | words }}\n
           {{- lines(["src", "ssl_fc", none if _lacks_listeners else "so_name", "fc_http_major", "req.ver"]) }}
           {%- if is_first and not haproxy.at_least(3, 4) %}%HV{% endif %}\n
-          {{- lines(["method", "internal.htx.has_eom", "req.body_size", "req.body_len", "cur_client_timeout", "url,length"] + variables) }}
+          {{- lines(["method", "internal.htx.has_eom,set-var(txn.is_reusable)", "req.body_size", "req.body_len", "cur_client_timeout", "url,length"] + variables) }}
           {{- counted(([none, none] if is_first else ["var(txn.host)", "var(txn.path)"]) + [none if _lacks_listeners else "ssl_fc_sni,lower"]) }}
           {#- A format copies its text byte by byte, so the call appends the headers. #}
           {{- lines(["url", "pathq", "req.hdrs,set-var(req.haptic_headers),length"]) }}"{% if _has_result %} unless {{ has_result() }}{% endif +%}
@@ -520,8 +527,8 @@ spec:
             "relays_forwarded_host": has_nginx and nginx_defaults.forwarded_host is true,
             "restores_nginx_paths": not has_nginx or nginx_defaults.original_path is not false,
             "forwards_trailers": false, "has_header_blocks": haproxy.at_least(3, 4), "stages": stages} | tojson | replace("]=", "]\\u003d") -}}
-        {# The networks are in a map, so that changing them needs no reload. #}
-        {% for network in trusted_proxies | unique %}{{ map_entry("haptic-trusted-proxies.map", key=network, value="1") }}{% endfor %}
+        {# The networks are in a map, so that changing them needs no reload. -#}
+        {% for network in trusted_proxies | unique %}{{ map_entry("haptic-trusted-proxies.map", key=network, value="1") }}{% endfor -%}
     _engine-stage:
       template: |
         {# The place of `_stage`. Stages without request rules between them share one call, which the last of them prints. #}
@@ -788,10 +795,8 @@ spec:
           http-request set-var(txn.expiry) {{ parameter("deadline") }},add(txn.received)
           http-response deny deny_status 504 if { date(0,ms),sub(txn.expiry) ge 0 }
           http-after-response set-status 500 if { status 425 } { var(txn.timed) -m found }
-          {# HAProxy discards the unread body after an early response, and may then overlook the next request, which is another client's.
-             tests/tools/early-response.py shows that. #}
-          http-request set-var(txn.has_open_body) bool(true) unless { internal.htx.has_eom }
-          http-after-response set-header Connection close if { var(txn.has_open_body) -m found } { status ge 200 }
+          http-request set-var(txn.is_reusable) internal.htx.has_eom
+          {% include "_early-responses" %}
           # Retries.
           http-request allow unless { var(txn.id) -m found }
           http-request disable-l7-retry

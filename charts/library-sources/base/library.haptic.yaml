@@ -18,6 +18,7 @@ spec:
     connect_timeout: 1s
     lost_backend_seconds: 5
     backend_idle_seconds: 4
+    half_closed_seconds: 15
     http2_check_milliseconds: 700
     client_timeout: 50s
     server_timeout: 50s
@@ -88,7 +89,7 @@ spec:
       x-kubernetes-int-or-string: true
       format: haproxy-duration
     connect_timeout:
-      description: The timeout for each attempt to connect to a backend, including its TLS handshake.
+      description: The timeout for each attempt to connect to a backend, including its TLS handshake. With the default, the bundled routing allows a TLS backend 5 s.
       x-kubernetes-int-or-string: true
       format: haproxy-duration
     backend_idle_seconds:
@@ -106,6 +107,10 @@ spec:
       type: integer
       minimum: 0
       maximum: 120
+    half_closed_seconds:
+      description: The agent closes a WebSocket that one side has closed, after at least this and at most twice this time without data. 0 leaves that to `tunnel_timeout`.
+      type: integer
+      minimum: 0
     client_timeout:
       description: How long a client may be silent during a request.
       x-kubernetes-int-or-string: true

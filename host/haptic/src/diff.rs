@@ -15,7 +15,7 @@ use haptic_haproxy::{
     runtime::describe,
 };
 use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
-use haptic_pipeline::redact::{redact_json, redacted};
+use haptic_pipeline::redact::{redact_json, redacted_about};
 use haptic_render::LastGood;
 
 use crate::stored_state;
@@ -108,10 +108,10 @@ impl DiffOptions {
         let difference = diff(&next.plan, &next.files, &baseline);
         if self.output.is_json() {
             let mut report = json(&difference, &next.findings);
-            redact_json(&mut report);
+            redact_json(&mut report, &next.files);
             output::print(&format!("{report:#}\n"));
         } else {
-            output::print(&redacted(&text(&difference)));
+            output::print(&redacted_about(&next.files, &text(&difference)));
         }
         Ok(offline::report(&next.findings))
     }

@@ -20,7 +20,7 @@ use haptic_haproxy::engine;
 use haptic_model::{FileKind, Rendered};
 use haptic_pipeline::{
     declared::{deployed_statuses, printable_objects},
-    redact::redacted,
+    redact::redacted_from,
 };
 use serde_json::{Value, json};
 
@@ -182,7 +182,7 @@ fn printable_file(rendered: &Rendered, wanted: &str) -> anyhow::Result<String> {
         anyhow::bail!("`{wanted}` is sensitive; use --out to write it to a directory");
     }
     let text = String::from_utf8_lossy(&file.content);
-    Ok(redacted(&text).into_owned())
+    Ok(redacted_from(file, &text).into_owned())
 }
 
 fn ignore_not_found(error: io::Error) -> io::Result<()> {

@@ -212,3 +212,75 @@ cases:
     settings: {default_annotations: {haptic.rs/auth-url: "http://<auth>/", haptic.rs/auth-response-headers: X-User}}
     annotations: {auth-response-headers: X-Email}
     requests: [{headers: {Authorization: Bearer ann, X-User: eve}, expect: {saw: {headers: {x-user: ann, x-email: ann@example.test}}}}]
+
+  - name: spellings-of-a-rate-limit
+    without: &native [ingress-nginx, haproxytech, haproxy-ingress, nginx]
+    annotations: {rate-limit: 1/1h}
+    paths: [/api/login]
+    ingresses: [*open]
+    requests:
+      - {path: /api/login, expect: {backend: app}}
+      - {path: [/api%2Flogin, /api%2flogin/, "/api/login;a", /x%2F..%2Fapi/login], expect: 429}
+      - {path: /api%2Fother, expect: {backend: other}}
+
+  - name: spellings-of-a-body-limit
+    without: *native
+    annotations: {max-body-size: 1k}
+    paths: [/api/upload]
+    ingresses: [*open]
+    requests:
+      - {path: [/api%2Fupload, "/api/upload;a"], body: 2000, expect: 413}
+      - {path: /api%2Fupload, body: 500, expect: {backend: app}}
+      - {path: /api%2Fother, body: 2000, expect: {backend: other}}
+
+  - name: key-on-the-namespace
+    annotations_only: The key is on the Namespace.
+    objects:
+      - {apiVersion: v1, kind: Namespace, metadata: {name: <namespace>, annotations: {haptic.rs/allow-list: <net>.7}}}
+    paths: [/]
+    ingresses:
+      - {paths: [/copy], annotations: *listed}
+    findings: [InvalidValue haptic.rs/allow-list on Namespace, RouteClosed]
+    requests:
+      - {source: 7, expect: 403}
+      - {path: /copy, source: 7, expect: {backend: app}}
+      - {path: /copy, expect: 403}
+
+  - name: key-on-the-class
+    annotations_only: The key is on the IngressClass.
+    objects:
+      - apiVersion: networking.k8s.io/v1
+        kind: IngressClass
+        metadata: {name: listed, annotations: {haptic.rs/allow-list: <net>.7}}
+        spec: {controller: haptic.rs/ingress}
+    spec: {ingressClassName: listed}
+    findings: [InvalidValue haptic.rs/allow-list on IngressClass listed, RouteClosed]
+    requests: [{source: 7, expect: 403}]
+
+  - name: same-list-on-the-service
+    annotations_only: The Service's key is a copy of an annotation.
+    annotations: *listed
+    service_annotations: {app: *listed}
+    requests:
+      - {source: 7, expect: {backend: app}}
+      - {expect: 403}
+
+  - name: login-of-traefik
+    annotations_only: The key is Traefik's.
+    annotations: {traefik.ingress.kubernetes.io/router.middlewares: shop-login@kubernetescrd}
+    findings: [InvalidValue router.middlewares, RouteClosed]
+    requests: [{expect: 403}]
+
+  - name: password-under-the-default-certificate
+    without: *native
+    settings: {default_certificate: {namespace: <namespace>, name: wildcard-tls}}
+    annotations_only: A Gateway has its own certificates.
+    secrets: {users: {auth: "ann:{PLAIN}pw"}}
+    ingresses:
+      - {host: [a.<host>, <host>], annotations: {basic-auth-secret: users}}
+      - {host: b.<host>}
+    requests:
+      - {scheme: http, host: a.<host>, expect: 308}
+      - {scheme: https, host: a.<host>, user: "ann:pw", expect: {backend: app}}
+      - {scheme: http, expect: 401}
+      - {scheme: http, host: b.<host>, expect: {backend: app}}

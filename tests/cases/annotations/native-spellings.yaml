@@ -31,3 +31,8 @@ cases:
     requests:
       - {path: /key, headers: {X-API-Key: the-key}, expect: {backend: app}}
       - {path: /password, user: "ann:pw", expect: {backend: app}}
+
+  - name: a-dollar-before-a-digit-without-a-group
+    annotations: {response-headers: "X-Price: US$5\nX-Escaped: US$$5", request-headers: "X-Price: $1 or $9"}
+    requests:
+      - {expect: {headers: {x-price: US$5, x-escaped: US$5}, saw: {headers: {x-price: $1 or $9}}}}

@@ -87,3 +87,8 @@ core.register_action("edit_response", { "http-after-res" }, engine.edit_response
 core.register_action("set_reply_status", { "http-after-res" }, function(txn)
   txn.http:res_set_status(tonumber(txn:get_var("txn.decision"):match("%d+")))
 end)
+
+-- The agent calls this for an idle tunnel that the client has closed, on which `shutdown session` has no effect.
+core.register_cli({ "haptic", "end-input" }, "haptic end-input <fd> <port> : end a half-closed tunnel", function(_, _, _, socket, port)
+  engine.end_input(tonumber(socket), tonumber(port))
+end)

@@ -4,6 +4,7 @@
 
 mod basic;
 mod bundled;
+mod changed_lines;
 mod check_budget;
 mod copies;
 mod exceptions;
@@ -34,11 +35,13 @@ use haptic_api::{
 };
 use haptic_http_sources::HttpSources;
 use haptic_model::{Finding, FindingCode, MinorVersion};
+pub use haptic_render::LineBreaks;
 use haptic_render::TemplateSet;
 use haptic_store::{RawChange, RawKey, RawObject, config_error};
 
 use crate::{copies::LoadedLibrary, min_haproxy::MinHaproxy};
 pub use bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
+pub use changed_lines::{ChangedLine, LineChange};
 pub use check_budget::ConfigCheckBudget;
 pub use locate::TemplateSources;
 pub use merge::merge_values;
@@ -59,6 +62,7 @@ pub struct ConfigObjects {
     pub attached: Vec<Arc<RawObject>>,
     /// All objects that plugins reference, including missing ones. Creating or changing one reloads the configuration.
     references: BTreeSet<RawKey>,
+    pub line_breaks: LineBreaks,
 }
 
 /// A decoded and merged configuration that has yet to pass the load gate.
@@ -90,6 +94,8 @@ pub struct Candidate {
     pub sources: TemplateSources,
     /// Findings about unused and ambiguous names, located in their manifests.
     pub warnings: Vec<Finding>,
+    /// The lines of the user's templates that had another meaning in release 0.6.
+    pub changed_lines: Vec<ChangedLine>,
     min_haproxy: Option<MinHaproxy>,
 }
 
@@ -178,9 +184,16 @@ impl ConfigObjects {
 
     /// Returns whether both sets hold the same objects, in which case no reload is needed.
     pub fn is_same(&self, other: &Self) -> bool {
-        self.all()
-            .map(|object| object.serial())
-            .eq(other.all().map(|object| object.serial()))
+        let serials = self.all().map(|object| object.serial());
+        self.line_breaks == other.line_breaks && serials.eq(other.all().map(|object| object.serial()))
+    }
+
+    /// Gives the templates of a configuration that release 0.6 has retained the line breaks that they had there.
+    pub fn keep_joined_lines(&mut self) {
+        let changed_lines = self.candidate().map_or_default(|candidate| candidate.changed_lines);
+        if changed_lines.iter().any(|line| line.change == LineChange::Joined) {
+            self.line_breaks = LineBreaks::Dropped;
+        }
     }
 
     pub fn all(&self) -> impl Iterator<Item = &Arc<RawObject>> {
@@ -259,7 +272,10 @@ impl ConfigObjects {
 
         let mut warnings = self.unused_libraries(&config);
         warnings.extend(shared_caches::check(&libraries, &templates));
+        let own_texts = templates.iter().map(|template| template.text.to_owned()).collect();
         let mut candidate = merge::candidate(raw, config, libraries, plugins)?;
+        candidate.templates.line_breaks = self.line_breaks;
+        candidate.changed_lines = changed_lines::find(&candidate.templates, &own_texts);
         warnings.append(&mut candidate.warnings);
         Ok(Candidate {
             required_plugins,

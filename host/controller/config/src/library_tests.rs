@@ -204,3 +204,19 @@ fn lines_that_break_beside_an_spoe_filter_are_errors() {
         assert!(load("annotations", &[], spec.clone()).is_ok(), "{spec}");
     }
 }
+
+/// A configuration that release 0.6 has retained runs with the bundled libraries, and drops those line breaks.
+#[test]
+fn no_bundled_template_depends_on_the_line_break_after_a_tag_without_a_marker() {
+    let templates = load(ALL, &[], json!({})).unwrap().templates;
+    let snippets = templates.snippets.values().chain([&templates.config]);
+    let all = snippets.chain(templates.files.values().map(|file| &file.template));
+    let texts = all.map(|template| template.source.to_string()).collect();
+
+    let changed = crate::changed_lines::find(&templates, &texts);
+    let joined = changed.iter().filter(|line| line.change == crate::LineChange::Joined);
+    let lines: Vec<_> = joined
+        .map(|line| format!("{:?} {}", line.warning().location, line.text))
+        .collect();
+    assert!(lines.is_empty(), "{lines:#?}");
+}

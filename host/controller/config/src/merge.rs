@@ -199,6 +199,7 @@ pub(crate) fn candidate(
         crt_lists: merged.crt_lists,
         extra_context: Value::Object(merged.extra_context),
         tracer: None,
+        line_breaks: haptic_render::LineBreaks::Kept,
         write_access: write_access(
             raw,
             &merged.watched,
@@ -261,6 +262,7 @@ pub(crate) fn candidate(
         },
         sources: merged.sources,
         warnings,
+        changed_lines: Vec::new(),
         min_haproxy,
     })
 }

@@ -1,7 +1,7 @@
 //! Finds configuration lines by number or by text, and reports their origin.
 
 use haptic_model::{CONFIG_PATH, File, FilePath, PlanId};
-use haptic_pipeline::redact::{is_displayable, redacted};
+use haptic_pipeline::redact::{is_displayable, redacted_from};
 use haptic_util::truncate;
 use serde::Serialize;
 
@@ -81,7 +81,7 @@ impl Explainer<'_> {
             .files
             .get(CONFIG_PATH)
             .filter(|file| is_displayable(file))?;
-        Some(redacted(&String::from_utf8_lossy(&file.content)).into_owned())
+        Some(redacted_from(file, &String::from_utf8_lossy(&file.content)).into_owned())
     }
 
     fn parse_line_number<'q>(&self, query: &'q str) -> Option<(&'q str, u32)> {
@@ -110,7 +110,7 @@ impl Explainer<'_> {
         let lines = &content.lines().collect::<Vec<_>>();
         for (index, text) in lines.iter().enumerate() {
             // Redacted text must never match, or a secret could be guessed character by character.
-            if contains_ignore_case(text, needle) && contains_ignore_case(&redacted(text), needle) {
+            if contains_ignore_case(text, needle) && contains_ignore_case(&redacted_from(file, text), needle) {
                 result.total += 1;
                 if result.matches.len() < MAX_MATCHES {
                     result.matches.push(self.line_match(FileLine { file, lines, index }));
@@ -120,7 +120,7 @@ impl Explainer<'_> {
     }
 
     fn line_match(&self, line: FileLine<'_>) -> LineMatch {
-        let shown = |line: FileLine<'_>| truncate(redacted(line.text()).trim(), MAX_LINE_BYTES);
+        let shown = |line: FileLine<'_>| truncate(redacted_from(line.file, line.text()).trim(), MAX_LINE_BYTES);
         LineMatch {
             file: line.file.path.clone(),
             line: line.number(),

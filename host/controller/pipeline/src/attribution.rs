@@ -21,7 +21,7 @@ pub(crate) use self::lint::lint;
 use crate::{
     config_check::ConfigCheckMessage,
     quarantine::RejectedUnit,
-    redact::{is_displayable, redacted},
+    redact::{is_displayable, redacted_about, redacted_from},
 };
 
 /// Maximum length of a line that a finding quotes.
@@ -145,7 +145,7 @@ fn message_finding<'a>(
     let text = without_keyword_list(&message.text);
     let finding = Finding {
         severity,
-        ..Finding::error(code, format!("HAProxy: {}", redacted(&text)))
+        ..Finding::error(code, format!("HAProxy: {}", redacted_about(&rendered.files, &text)))
     };
     let origin = source.origin;
     (source.annotate(finding, 0), origin)
@@ -247,7 +247,7 @@ pub fn read_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
 /// Returns the redacted line, or `None` if the file must not be displayed.
 fn redacted_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
     let file = rendered.files.get(file).filter(|file| is_displayable(file))?;
-    Some(truncate(&redacted(&text_at(file, line)?), MAX_QUOTED_BYTES))
+    Some(truncate(&redacted_from(file, &text_at(file, line)?), MAX_QUOTED_BYTES))
 }
 
 fn text_at(file: &File, line: u32) -> Option<Cow<'_, str>> {

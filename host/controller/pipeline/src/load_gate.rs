@@ -15,7 +15,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use haptic_config::Candidate;
+use haptic_config::{Candidate, LineChange};
 use haptic_haproxy::engine;
 use haptic_http_sources::FirstFetches;
 use haptic_model::{
@@ -25,7 +25,7 @@ use haptic_model::{
 use haptic_plugin_host::PluginSet;
 use haptic_plugin_loader::PluginLoader;
 pub use haptic_render::LastGood;
-use haptic_render::{Inputs, Memo, Quarantined, Renderer};
+use haptic_render::{Inputs, LineBreaks, Memo, Quarantined, Renderer};
 use haptic_store::{Store, WatchedResource};
 use parking_lot::Mutex;
 
@@ -123,6 +123,11 @@ impl ValidatedConfig {
     ) -> Result<AcceptedConfig, Vec<Finding>> {
         let candidate = &request.candidate;
         let located = |findings| candidate.sources.all_in_manifests(findings);
+        let separated_lines = separated_lines(candidate, active);
+        if !separated_lines.is_empty() {
+            return Err(located(separated_lines));
+        }
+
         let check_budget = candidate.settings.check_budget;
         let pipeline = Pipeline::new(self.renderer, self.plugins.clone(), check_budget);
         // Keep the memo of this render, so that the first render after activation is warm.
@@ -238,6 +243,24 @@ pub fn check_haproxy(
         return Err(vec![Finding::error(FindingCode::ConfigInvalid, message).hint(hint)]);
     }
     Ok(())
+}
+
+/// Returns an error for each line that the active configuration joins with the next one, because release 0.6 has
+/// retained it, and that the candidate would separate without saying so.
+fn separated_lines(candidate: &Candidate, active: Option<&ActiveState>) -> Vec<Finding> {
+    let Some(active) = active.filter(|_| candidate.templates.line_breaks == LineBreaks::Kept) else {
+        return Vec::new();
+    };
+
+    let renderer = &active.compiled.pipeline.renderer;
+    let lines = candidate.changed_lines.iter();
+    lines
+        .filter(|line| line.change == LineChange::Joined && renderer.drops_break_of(&line.text))
+        .map(|line| Finding {
+            severity: Severity::Error,
+            ..line.warning()
+        })
+        .collect()
 }
 
 /// Names the command that accepts the existing violations of a new rule.

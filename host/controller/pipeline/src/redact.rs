@@ -7,7 +7,7 @@ mod routes;
 use std::{borrow::Cow, sync::LazyLock};
 
 use haptic_haproxy::sensitive;
-use haptic_model::{File, FileKind, FileSet};
+use haptic_model::{CONFIG_PATH, File, FileKind, FileSet};
 use regex::Regex;
 use serde_json::Value;
 
@@ -42,6 +42,29 @@ pub fn redacted(text: &str) -> Cow<'_, str> {
     shown
 }
 
+/// Redacts a text that comes from `file` or may quote it. That also masks what its templates took from Secrets.
+pub fn redacted_from<'a>(file: &File, text: &'a str) -> Cow<'a, str> {
+    let mut shown = Cow::Borrowed(text);
+    for secret in file.secret_texts.iter() {
+        if shown.contains(&**secret) {
+            shown = shown.replace(&**secret, MASK).into();
+        }
+    }
+
+    match shown {
+        Cow::Borrowed(text) => redacted(text),
+        Cow::Owned(masked) => redacted(&masked).into_owned().into(),
+    }
+}
+
+/// Redacts a text that may quote any file of a render.
+pub fn redacted_about<'a>(files: &FileSet, text: &'a str) -> Cow<'a, str> {
+    match files.get(CONFIG_PATH) {
+        Some(config) => redacted_from(config, text),
+        None => redacted(text),
+    }
+}
+
 /// Redacts the value of a map entry. Only its key identifies a fragment.
 pub fn redacted_value(key: &str, value: &str) -> String {
     let entry = format!("{key} {value}");
@@ -54,16 +77,18 @@ pub fn redacted_value(key: &str, value: &str) -> String {
 }
 
 /// Redacts every string in a JSON value. An object with `key` and `value` is a map entry.
-pub fn redact_json(json: &mut Value) {
+pub fn redact_json(json: &mut Value, files: &FileSet) {
     match json {
-        Value::String(text) => *text = redacted(text).into_owned(),
-        Value::Array(items) => items.iter_mut().for_each(redact_json),
+        Value::String(text) => *text = redacted_about(files, text).into_owned(),
+        Value::Array(items) => items.iter_mut().for_each(|item| redact_json(item, files)),
         Value::Object(fields) => {
             let key = fields.get("key").and_then(Value::as_str).map(str::to_owned);
             for (name, field) in fields {
                 match (key.as_deref(), field.as_str()) {
-                    (Some(key), Some(value)) if name == "value" => *field = Value::String(redacted_value(key, value)),
-                    _ => redact_json(field),
+                    (Some(key), Some(value)) if name == "value" => {
+                        *field = Value::String(redacted_value(key, &redacted_about(files, value)));
+                    }
+                    _ => redact_json(field, files),
                 }
             }
         }
@@ -73,7 +98,7 @@ pub fn redact_json(json: &mut Value) {
 
 /// Redacts HAProxy's output about a file set, and withholds the lines about its sensitive files.
 pub fn redacted_output(output: &str, files: &FileSet) -> String {
-    sensitive::withhold_lines(&redacted(output), sensitive::in_files(files))
+    sensitive::withhold_lines(&redacted_about(files, output), sensitive::in_files(files))
 }
 
 /// Returns a replacement for a message that names one of the sensitive files.

@@ -188,6 +188,7 @@ pub(crate) fn assemble(
                 digest,
                 reload_on_change: false,
                 sensitive: false,
+                secret_texts: Arc::default(),
             };
             let record = Arc::new(record(&file, Entries::Opaque));
             (file, record)
@@ -198,6 +199,7 @@ pub(crate) fn assemble(
     files.insert(config.path.clone(), config.clone());
     records.insert(config.path.clone(), Arc::clone(&config_record));
     sensitive.mark(&mut files, &mut records);
+    crate::secret_texts::attach(&memo.values, &mut files);
     let mut sources = SourceMap {
         files: shared.sources.clone(),
     };

@@ -22,6 +22,7 @@ use crate::{
     failure::Cause,
     filters, functions,
     http::{self, Http},
+    line_breaks::{self, LineBreaks},
     nesting, request_check,
     resources::{Haproxy, Resources},
     sensitive::Declared,
@@ -51,6 +52,7 @@ pub(crate) struct Compiled {
     pub(crate) write_access: Arc<WriteAccess>,
     pub(crate) raw_text: RawText,
     pub(crate) unit_failure: UnitFailure,
+    pub(crate) line_breaks: LineBreaks,
 }
 
 /// A template that renders to an auxiliary file.
@@ -99,7 +101,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
             .collect(),
     ));
     findings.extend(nesting::with_stack(names.templates(), || {
-        add_templates(&mut env, &names)
+        add_templates(&mut env, &names, set.line_breaks)
     })?);
     if !findings.is_empty() {
         findings.sort();
@@ -109,11 +111,16 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
     let sensitive = Declared::new(&set, &names);
     sensitive.register(&mut env);
     if let Some(tracer) = &set.tracer {
-        nesting::with_stack(names.templates(), || tracer.instrument(&mut env, &names))?
-            .map_err(|error| vec![failure::finding(&names, &error, None)])?;
+        nesting::with_stack(names.templates(), || {
+            tracer.instrument(&mut env, &names, set.line_breaks)
+        })?
+        .map_err(|error| vec![failure::finding(&names, &error, None)])?;
     }
     let TemplateSet {
-        raw_text, unit_failure, ..
+        raw_text,
+        unit_failure,
+        line_breaks,
+        ..
     } = set;
     Ok(Compiled {
         id,
@@ -127,10 +134,11 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         write_access,
         raw_text,
         unit_failure,
+        line_breaks,
     })
 }
 
-fn add_templates(env: &mut Environment<'static>, names: &Names) -> Vec<Finding> {
+fn add_templates(env: &mut Environment<'static>, names: &Names, line_breaks: LineBreaks) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (name, template) in &names.0 {
         if template.source.contains(sink::MARKS) {
@@ -139,16 +147,11 @@ fn add_templates(env: &mut Environment<'static>, names: &Names) -> Vec<Finding> 
             continue;
         }
         let source = call_sites::mark(&template.name, &template.source);
-        if let Err(error) = env.add_template_owned(name.to_string(), wrap_expressions(&source)) {
+        if let Err(error) = env.add_template_owned(name.to_string(), names.engine_source(&source, line_breaks)) {
             findings.push(failure::finding(names, &error, None));
         }
     }
     findings
-}
-
-/// Returns the source that the engine compiles for a template.
-pub(crate) fn wrap_expressions(source: &str) -> String {
-    assignments::mark(&single_quotes::mark(source)).into_owned()
 }
 
 /// Returns whether the current template's text is in HAProxy's configuration language.
@@ -328,6 +331,16 @@ impl Names {
     /// Returns the template with the engine name `name`.
     pub(crate) fn template(&self, name: &str) -> Option<&Template> {
         self.0.get(name)
+    }
+
+    /// Returns the source that the engine compiles for a template.
+    pub(crate) fn engine_source(&self, source: &str, line_breaks: LineBreaks) -> String {
+        let snippets = |name: &str| self.template(name).map(|template| &*template.source);
+        let source = match line_breaks {
+            LineBreaks::Kept => line_breaks::mark(source, &snippets),
+            LineBreaks::Dropped => source.into(),
+        };
+        assignments::mark(&single_quotes::mark(&source)).into_owned()
     }
 
     /// Returns the engine name of the template that contains the running code. In a macro, that is where it is defined.

@@ -149,6 +149,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter("log_format", |value: &Value| escape_with(value, sink::log_format));
     env.add_filter("regex_escape", builtins::ansible::regex_escape);
     env.add_filter("raw", raw);
+    env.add_filter("tojson", tojson);
     env.add_filter("b64decode", b64decode_or);
     env.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
     env.add_filter("basename", |text: &str| {
@@ -340,10 +341,37 @@ fn raw(value: &Value) -> Result<Value, Error> {
     Ok(safe(text))
 }
 
-fn b64decode_or(text: &str, kwargs: Kwargs) -> Result<String, Error> {
+/// Prints JSON as it is. In a template that may be configuration, its strings get JSON's escapes for the characters that
+/// HAProxy would interpret.
+fn tojson(state: &State, value: &Value, indent: Option<Value>, kwargs: Kwargs) -> Result<Value, Error> {
+    let json = minijinja::filters::tojson(value, indent, kwargs)?;
+    if !crate::compile::prints_configuration(state) {
+        return Ok(json);
+    }
+
+    let mut escaped = String::new();
+    let mut characters = json.as_str().unwrap_or_default().chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '$' => escaped.push_str(r"\u0024"),
+            '%' => escaped.push_str(r"\u0025"),
+            '\\' => match characters.next() {
+                Some('n') => escaped.push_str(r"\u000a"),
+                Some('r') => escaped.push_str(r"\u000d"),
+                other => escaped.extend(['\\'].into_iter().chain(other)),
+            },
+            _ => escaped.push(character),
+        }
+    }
+    Ok(safe(escaped))
+}
+
+fn b64decode_or(state: &State, text: &str, kwargs: Kwargs) -> Result<String, Error> {
     let invalid: Option<String> = kwargs.get("invalid")?;
     kwargs.assert_all_used()?;
-    b64decode(text).or_else(|error| invalid.ok_or(error))
+    b64decode(text)
+        .inspect(|decoded| crate::secret_texts::record(state, decoded))
+        .or_else(|error| invalid.ok_or(error))
 }
 
 fn b64decode(text: &str) -> Result<String, Error> {

@@ -28,6 +28,7 @@ mod functions;
 mod history;
 mod http;
 mod last_good;
+mod line_breaks;
 mod locate;
 mod macro_result;
 mod map_entry;
@@ -42,6 +43,7 @@ mod records;
 mod request_check;
 mod resources;
 mod rollback;
+mod secret_texts;
 mod sensitive;
 mod server;
 mod session;
@@ -69,6 +71,7 @@ use haptic_store::{Snapshot, strings};
 pub use compile::is_builtin;
 pub use decisions::RESERVATION_SECONDS;
 pub use last_good::{LastGood, LastGoodChanges};
+pub use line_breaks::{KeptBreak, LineBreaks, NextLine, SnippetSources, kept_line_breaks};
 pub use memo::Memo;
 pub use meter::UnitMeter;
 pub use quarantine::{Quarantined, content_at, entry_content, server_content};
@@ -96,6 +99,7 @@ pub struct TemplateSet {
     pub write_access: WriteAccess,
     pub raw_text: RawText,
     pub unit_failure: UnitFailure,
+    pub line_breaks: LineBreaks,
 }
 
 /// The replacement for the output of a unit that fails or is quarantined.
@@ -202,6 +206,13 @@ impl Renderer {
     /// Returns the statuses and objects that the templates may declare, with their settings resolved.
     pub fn write_access(&self) -> &Arc<WriteAccess> {
         &self.compiled.write_access
+    }
+
+    /// Returns whether a template has this line, and drops the line break after its last tag as release 0.6 did.
+    pub fn drops_break_of(&self, line: &str) -> bool {
+        let mut templates = self.compiled.names.templates();
+        self.compiled.line_breaks == LineBreaks::Dropped
+            && templates.any(|template| template.source.lines().any(|own| own.trim() == line))
     }
 
     /// Returns a top-level value of the `extraContext`, or null.

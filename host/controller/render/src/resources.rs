@@ -9,7 +9,7 @@ use minijinja::{
     value::{Enumerator, Kwargs, Object, ObjectExt as _, ObjectRepr, from_args},
 };
 
-use crate::{failure::Cause, session::with, strings};
+use crate::{failure::Cause, secret_texts, session::with, strings};
 
 /// The global `resources`.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl Object for Resource {
         ObjectRepr::Map
     }
 
-    fn call_method(self: &Arc<Self>, _: &mut State, method: &str, args: &[Value]) -> Result<Value, Error> {
+    fn call_method(self: &Arc<Self>, state: &mut State, method: &str, args: &[Value]) -> Result<Value, Error> {
         let resource = Arc::clone(&self.name);
         match method {
             "list" => {
@@ -120,6 +120,9 @@ impl Object for Resource {
                         .map_err(|error| system(&error))
                 } else {
                     let single = snapshot.get_single(&resource, &keys).map_err(|error| system(&error))?;
+                    if let Some(object) = &single {
+                        secret_texts::record_object(state, object);
+                    }
                     Ok(single.map_or_else(|| Value::from(()), |object| object.as_value()))
                 }
             }

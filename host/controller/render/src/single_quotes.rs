@@ -13,7 +13,7 @@ use crate::{
     filters::escape_with,
     session::safe,
     sink,
-    tags::{Tag, tags},
+    tags::{Piece, Tag, pieces},
 };
 
 /// Where the text of a configuration line stands.
@@ -38,7 +38,8 @@ pub(crate) fn mark(source: &str) -> Cow<'_, str> {
             continue;
         };
         if last.code() != "raw" {
-            let (before, expression) = (&source[copied..first.start], &source[first.start..last.end]);
+            let before = &source[copied..first.start];
+            let expression = &source[first.start..last.end];
             let _ = write!(marked, "{before}({expression})|_in_single_quotes");
             copied = last.end;
         }
@@ -52,15 +53,18 @@ pub(crate) fn mark(source: &str) -> Cow<'_, str> {
 }
 
 fn quoted_expressions(source: &str) -> Vec<Tag<'_>> {
-    static COMMENT: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(?s)\{#.*?#\}").expect("the pattern is valid"));
     let mut quoted = Vec::new();
     let mut context = Context::Bare;
     let mut open_blocks = Vec::new();
-    let mut text_start = 0;
-    for tag in tags(source) {
-        let text = &source[text_start..tag.start - "{{".len()];
-        context = context.after(&COMMENT.replace_all(text, ""));
-        text_start = tag.end;
+    for piece in pieces(source) {
+        let tag = match piece {
+            Piece::Tag(tag) => tag,
+            Piece::Text(range) => {
+                context = context.after(&source[range]);
+                continue;
+            }
+            Piece::Comment => continue,
+        };
 
         // Only one branch is printed, so each starts in the context of its block.
         match tag.keyword {

@@ -1,9 +1,10 @@
 //! Splits a template into its tags and their tokens. The engine reports syntax errors, so any text is accepted.
 
-use std::sync::LazyLock;
+use std::{ops::Range, sync::LazyLock};
 
 use regex::Regex;
 
+static OPENING: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\{[{%#]").expect("the pattern is a constant"));
 static END_OF_RAW: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\{%[-+]?\s*endraw\s*[-+]?%\}").expect("the pattern is a constant"));
 
@@ -40,45 +41,45 @@ pub(crate) enum TokenKind {
     Other,
 }
 
+/// A part of a template.
+pub(crate) enum Piece<'a> {
+    /// Text that is printed as it is, which includes the body of a `raw` block.
+    Text(Range<usize>),
+    Comment,
+    Tag(Tag<'a>),
+}
+
 /// Returns the tags of a template, without those in comments and `raw` blocks.
 pub(crate) fn tags(source: &str) -> Vec<Tag<'_>> {
-    let find = |from: usize, text: &str| source[from..].find(text).map(|found| from + found + text.len());
-    let mut tags = Vec::new();
+    let tags = pieces(source).into_iter().filter_map(|piece| match piece {
+        Piece::Tag(tag) if tag.keyword != "endraw" => Some(tag),
+        _ => None,
+    });
+    tags.collect()
+}
+
+/// Returns all parts of a template, in order.
+pub(crate) fn pieces(source: &str) -> Vec<Piece<'_>> {
+    let mut pieces = Vec::new();
     let mut offset = 0;
-    while let Some(brace) = find(offset, "{") {
-        offset = match source.as_bytes().get(brace) {
-            Some(b'#') => find(brace + 1, "#}").unwrap_or(source.len()),
-            Some(b'{') => {
-                let (tokens, end) = tokens(source, brace + 1, b"}}");
-                tags.push(Tag {
-                    start: brace + 1,
-                    end,
-                    keyword: "",
-                    tokens,
-                });
-                end
-            }
-            Some(b'%') => {
-                let (mut tokens, end) = tokens(source, brace + 1, b"%}");
-                let keyword = if tokens.is_empty() { "" } else { tokens.remove(0).text };
-                tags.push(Tag {
-                    start: brace + 1,
-                    end,
-                    keyword,
-                    tokens,
-                });
-                if keyword == "raw" {
-                    END_OF_RAW
-                        .find_at(source, end)
-                        .map_or(source.len(), |found| found.end())
-                } else {
-                    end
-                }
-            }
-            _ => brace,
-        };
+    let mut delimiter = &*OPENING;
+    while let Some(found) = delimiter.find_at(source, offset) {
+        pieces.push(Piece::Text(offset..found.start()));
+        let start = found.start() + "{%".len();
+        if found.as_str() == "{#" {
+            let length = source[start..].find("#}");
+            offset = length.map_or(source.len(), |length| start + length + "#}".len());
+            pieces.push(Piece::Comment);
+            continue;
+        }
+
+        let tag = Tag::read(source, start);
+        offset = tag.end;
+        delimiter = if tag.keyword == "raw" { &END_OF_RAW } else { &OPENING };
+        pieces.push(Piece::Tag(tag));
     }
-    tags
+    pieces.push(Piece::Text(offset..source.len()));
+    pieces
 }
 
 /// Returns the tokens from `start` to the delimiter `close`, and the offset after the delimiter.
@@ -150,6 +151,23 @@ impl<'a> Token<'a> {
 // === impl Tag ===
 
 impl<'a> Tag<'a> {
+    /// Reads the tag whose opening delimiter ends at `start`.
+    fn read(source: &'a str, start: usize) -> Self {
+        let is_statement = source[..start].ends_with('%');
+        let (mut tokens, end) = tokens(source, start, if is_statement { b"%}" } else { b"}}" });
+        let keyword = if is_statement && !tokens.is_empty() {
+            tokens.remove(0).text
+        } else {
+            ""
+        };
+        Self {
+            start,
+            end,
+            keyword,
+            tokens,
+        }
+    }
+
     /// Returns the code of the token at `index`, which is empty if there is none.
     pub(crate) fn code(&self, index: usize) -> &'a str {
         self.tokens.get(index).map_or("", Token::code)

@@ -8,6 +8,7 @@ mod fixture;
 mod http;
 mod isolation;
 mod joined;
+mod line_breaks;
 mod macro_results;
 mod metered_filters;
 mod parts;

@@ -15,7 +15,8 @@ use minijinja::{
 use parking_lot::Mutex;
 
 use crate::{
-    compile::{Names, wrap_expressions},
+    compile::Names,
+    line_breaks::LineBreaks,
     session::{safe, with},
 };
 
@@ -66,10 +67,16 @@ impl Tracer {
         std::mem::take(&mut *self.0.lock()).spans
     }
 
-    pub(crate) fn instrument(&self, env: &mut Environment<'static>, names: &Names) -> Result<(), Error> {
+    pub(crate) fn instrument(
+        &self,
+        env: &mut Environment<'static>,
+        names: &Names,
+        line_breaks: LineBreaks,
+    ) -> Result<(), Error> {
         let engine_names: Vec<String> = env.templates().map(|(name, _)| name.to_owned()).collect();
         for name in engine_names {
-            let source = wrap_expressions(names.template(&name).map_or("", |template| &*template.source));
+            let source = names.template(&name).map_or("", |template| &*template.source);
+            let source = names.engine_source(source, line_breaks);
             // The engine drops the newline, and treats the white space on the template's first line as before.
             env.add_template_owned(
                 name,

@@ -107,6 +107,7 @@ fn renderer() -> Renderer {
         write_access: WriteAccess::default(),
         raw_text: RawText::Refused,
         unit_failure: UnitFailure::LeaveOut,
+        line_breaks: haptic_render::LineBreaks::Kept,
     };
     Renderer::compile(set, Arc::new(NoPlugins)).unwrap()
 }

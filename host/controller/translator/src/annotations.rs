@@ -8,6 +8,7 @@ pub(crate) mod basic;
 mod check_forms;
 mod claims;
 pub(crate) mod defaults;
+pub(crate) mod enclosing;
 pub(crate) mod fields;
 mod forms;
 mod haproxy_forms;

@@ -202,6 +202,7 @@ pub(crate) fn resolve(translation: &mut Translation, input: &mut BackendInput) -
         return Ok(resolved);
     }
     let outage = input.add_servers(translation, &mut resolved)?;
+    resolved.rules.has_tls = resolved.keywords.contains_key("ssl");
     if backend.gateway.is_some() {
         RENDERED_BACKENDS.insert(translation, (&backend.name,));
         if let Some(outage) = outage {

@@ -22,7 +22,7 @@ use self::step::{
 pub(crate) use self::step::{PREFIX, run};
 use crate::{
     address_lists::config_maps,
-    annotations::defaults,
+    annotations::{defaults, enclosing},
     backends::declaration as backends,
     checks, dependencies,
     gateway::{
@@ -102,6 +102,10 @@ const STAGES: &[Stage] = &[
 
     // Options are read before any route, because canaries and client CAs concern other Ingresses too.
     stage(INGRESS, "units/37-haptic-backend-lines", &[once(backends::publish_common_lines)]),
+    stage(INGRESS, "units/38-haptic-access-keys", &[
+        each("_namespace-keys", Objects(&["namespaces"]), Item(enclosing::publish_namespace)),
+        each("_class-keys", Objects(&["ingressclasses"]), Item(enclosing::publish_class)),
+    ]),
     stage(INGRESS, "units/39-route-policies", &[
         each("_route-policy", Objects(POLICIES), Item(policies::publish)).on_failure("_route-policy-targets", policies::publish_targets),
     ]),

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_api::{FieldError, yaml::Step};
-use haptic_config::Candidate;
+use haptic_config::{Candidate, ChangedLine, LineChange};
 use haptic_controller::cluster::{ConfigOwner, stored_decisions};
 use haptic_kubernetes::{
     Api, ApiError, ListContent,
     kinds::{CONFIG, POD},
 };
-use haptic_model::{Finding, FindingCode, MinorVersion};
+use haptic_model::{Finding, FindingCode, MinorVersion, Severity};
 use haptic_render::LastGood;
 use haptic_store::{RawObject, config_warning};
 use serde_json::Value;
@@ -17,11 +17,16 @@ use serde_json::Value;
 /// No agent runs an older HAProxy, so a lower number in an image tag is the version of something else.
 const OLDEST_HAPROXY: MinorVersion = MinorVersion::new(3, 0);
 
+/// The last release of haptic that drops the line break after every tag.
+const LAST_RELEASE_THAT_JOINS: MinorVersion = MinorVersion::new(0, 6);
+
 /// The new configuration.
 pub(super) struct Upgrade<'a> {
     pub(super) config: &'a RawObject,
     pub(super) pod_labels: &'a BTreeMap<String, String>,
     pub(super) min_haproxy: Option<MinorVersion>,
+    /// The lines that had another meaning in release 0.6, each with its warning.
+    changed_lines: Vec<(&'a ChangedLine, Finding)>,
 }
 
 /// The installed configuration with the same name and namespace, and the HAProxy pods.
@@ -108,6 +113,13 @@ impl Installation {
         self.config.as_ref().is_some_and(is_shared)
     }
 
+    /// Returns the release of haptic, which the chart writes into a label.
+    fn release(&self) -> Option<MinorVersion> {
+        let version = self.config.as_ref()?["metadata"]["labels"]["app.kubernetes.io/version"].as_str()?;
+        let mut numbers = version.split('.').map(str::parse);
+        Some(MinorVersion::new(numbers.next()?.ok()?, numbers.next()?.ok()?))
+    }
+
     pub(super) fn exists(&self) -> bool {
         self.config.is_some()
     }
@@ -132,6 +144,11 @@ impl<'a> Upgrade<'a> {
             config: &candidate.object,
             pod_labels: &candidate.cluster.pod_labels,
             min_haproxy: candidate.min_haproxy(),
+            changed_lines: candidate
+                .changed_lines
+                .iter()
+                .map(|line| (line, candidate.sources.in_manifest(line.warning())))
+                .collect(),
         }
     }
 
@@ -140,6 +157,25 @@ impl<'a> Upgrade<'a> {
         findings.extend(self.changed_settings(installation));
         findings.extend(self.outdated_pods(installation));
         findings.extend(self.retired_mode());
+        findings.extend(self.changed_lines(installation));
+        findings
+    }
+
+    /// Reports the lines unless the installation is newer than 0.6. Its new controller would reject a joined one.
+    fn changed_lines(&self, installation: &Installation) -> Vec<Finding> {
+        let release = installation.release();
+        if release.is_some_and(|release| release > LAST_RELEASE_THAT_JOINS) {
+            return Vec::new();
+        }
+
+        let mut findings = Vec::new();
+        for (line, warning) in &self.changed_lines {
+            let mut finding = warning.clone();
+            if release.is_some() && line.change == LineChange::Joined {
+                finding.severity = Severity::Error;
+            }
+            findings.push(finding);
+        }
         findings
     }
 
@@ -276,7 +312,7 @@ fn image_version(image: &str) -> Option<MinorVersion> {
 
 #[cfg(test)]
 mod tests {
-    use haptic_model::{Severity, SourceLocation};
+    use haptic_model::SourceLocation;
     use serde_json::json;
 
     use super::*;
@@ -312,6 +348,7 @@ mod tests {
             config: &config,
             pod_labels: &pod_labels,
             min_haproxy,
+            changed_lines: Vec::new(),
         };
         upgrade.findings(&Installation::from_dump(dump.iter(), &upgrade))
     }

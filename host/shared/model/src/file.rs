@@ -48,6 +48,8 @@ pub struct File {
     pub reload_on_change: bool,
     /// Whether the templates marked the content as secret, so that it must never be published or quoted.
     pub sensitive: bool,
+    /// The texts that the templates took from Secrets, the longest first. They are masked wherever a line is displayed.
+    pub secret_texts: Arc<[Arc<str>]>,
 }
 
 /// All files of a render, `haproxy.cfg` included. Consecutive renders share the unchanged parts.
@@ -126,6 +128,7 @@ impl File {
             content,
             reload_on_change: false,
             sensitive: false,
+            secret_texts: Arc::default(),
         }
     }
 

@@ -137,6 +137,7 @@ fn renderer(filter: &str, plugins: &Arc<PluginSet>) -> Result<Renderer> {
         write_access: haptic_render::WriteAccess::default(),
         raw_text: RawText::Refused,
         unit_failure: haptic_render::UnitFailure::LeaveOut,
+        line_breaks: haptic_render::LineBreaks::Kept,
     };
     let filters: Arc<dyn TemplateFilters> = Arc::clone(plugins) as _;
     Renderer::compile(set, filters).map_err(|findings| anyhow!("{findings:?}"))

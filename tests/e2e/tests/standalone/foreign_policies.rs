@@ -27,6 +27,8 @@ const ROUTES: &str = "
 ---
 {apiVersion: traefik.io/v1alpha1, kind: Middleware, metadata: {name: short}, spec: {stripPrefix: {prefixes: [/a]}}}
 ---
+{apiVersion: traefik.io/v1alpha1, kind: Middleware, metadata: {name: strip-prefix}, spec: {stripPrefix: {prefixes: [/a]}}}
+---
 {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {ports: [{port: 80}]}}
 ";
 
@@ -157,7 +159,9 @@ fn verdict_changes_only_for_what_names_the_ingress() -> Result<()> {
             "default-short@kubernetescrd, default-login@kubernetescrd",
             "unsupported",
         ),
-        ("short", "default-short@kubernetescrd", "differs"),
+        ("short", "default-strip-prefix@kubernetescrd", "differs"),
+        // The controller reads no Middleware, so it closes the routes unless the name states a harmless job.
+        ("vague", "default-short@kubernetescrd", "unsupported"),
         ("unread", "login@file", "unsupported"),
     ];
     for (name, middlewares, _) in cases {

@@ -235,3 +235,29 @@ fn setting_with_a_dot_gets_the_nested_form_as_its_next_step() -> Result<()> {
     assert!(printed.contains("`request_checks: {allowed_urls: …}`"), "{printed}");
     Ok(())
 }
+
+const SECRET_READER: &str = r#"{% set secret = resources.secrets.get_single("default", "store") %}
+listen store from haptic-tcp
+  bind 127.0.0.1:6379
+  description {{ "owner " ~ secret.data.password | b64decode }} {{ secret.data.password }}
+"#;
+
+#[test]
+#[ignore = "make test"]
+fn a_secret_needs_a_fixture_and_is_masked_in_any_directive() -> Result<()> {
+    let libraries = ["ssl", "ingress"].map(|name| json!({ "name": name, "bundled": true }));
+    let snippets = json!({ "frontends/50-store": { "template": SECRET_READER } });
+    let workspace = with_config(json!({ "libraryRefs": libraries, "templateSnippets": snippets }))?;
+    let secret = "{apiVersion: v1, kind: Secret, metadata: {name: store}, stringData: {password: 'hunter #2'}}";
+    workspace.write_manifest("secret.yaml", secret)?;
+
+    let (code, output) = workspace.run(&["validate", "--requests", "never", "--output", "json"])?;
+    assert!(
+        code == Some(1) && output.contains("validationTests._global"),
+        "{output}"
+    );
+
+    let config = workspace.render("haproxy.cfg")?;
+    assert!(config.contains("description owner\\ *** ***\n"), "{config}");
+    Ok(())
+}

@@ -5,6 +5,7 @@
 mod client;
 mod gateways;
 mod guards;
+mod limits;
 mod nesting;
 mod sites;
 mod slips;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use haptic_config::ConfigObjects;
+use haptic_config::{ConfigObjects, LineBreaks};
 use haptic_model::{Digest, File, FileKind, FilePath, FileSet, SourceLocation};
 use haptic_store::RawObject;
 use serde::{Deserialize, Serialize};
@@ -11,16 +11,23 @@ use serde_json::{Value, json};
 
 const FILE_NAME: &str = "objects.json";
 
-#[derive(PartialEq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct StoredObject {
     namespace: Arc<str>,
     /// Relative paths of modules start at this file.
     source: SourceLocation,
     content: Value,
+    /// Whether a line of a template keeps its line break after a tag. Release 0.6 has neither that nor this field.
+    #[serde(default)]
+    keeps_line_breaks: bool,
 }
 
 pub(super) fn to_file(objects: &ConfigObjects) -> File {
-    let stored: Vec<_> = objects.all().map(|object| StoredObject::from_object(object)).collect();
+    let mut stored: Vec<_> = objects.all().map(|object| StoredObject::from_object(object)).collect();
+    for object in &mut stored {
+        object.keeps_line_breaks = objects.line_breaks == LineBreaks::Kept;
+    }
+
     let path = FilePath::new(FILE_NAME).expect("the path is a constant");
     File::new(
         path,
@@ -36,13 +43,17 @@ pub(super) fn from_files(files: &FileSet, live: &ConfigObjects) -> Option<Config
         .all()
         .map(|object| (StoredObject::from_object(object), object))
         .collect();
-    let restore = |stored: StoredObject| match live.iter().find(|(current, _)| *current == stored) {
+    let restore = |stored: StoredObject| match live.iter().find(|(current, _)| current.is_same(&stored)) {
         Some((_, object)) => Some(Arc::clone(object)),
         None => RawObject::new(&stored.content, &stored.namespace, stored.source).map(Arc::new),
     };
-    Some(ConfigObjects::select(
-        stored.into_iter().map(restore).collect::<Option<Vec<_>>>()?,
-    ))
+
+    let keeps_line_breaks = stored.iter().all(|object| object.keeps_line_breaks);
+    let mut objects = ConfigObjects::select(stored.into_iter().map(restore).collect::<Option<Vec<_>>>()?);
+    if !keeps_line_breaks {
+        objects.keep_joined_lines();
+    }
+    Some(objects)
 }
 
 impl StoredObject {
@@ -61,7 +72,12 @@ impl StoredObject {
             namespace: object.namespace.clone(),
             source: object.source.clone(),
             content,
+            keeps_line_breaks: true,
         }
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        self.namespace == other.namespace && self.source == other.source && self.content == other.content
     }
 }
 

@@ -17,7 +17,7 @@ use haptic_util::truncate;
 use super::{LineSource, MAX_QUOTED_BYTES, sections::ConfigSections, text_at, units::attribute};
 use crate::{
     quarantine::RejectedUnit,
-    redact::{redacted, withheld},
+    redact::{redacted_about, withheld},
     routes::{RouteFile, RouteLine},
 };
 
@@ -43,7 +43,7 @@ pub fn diagnostic_path<'a>(report: &'a PluginReport, diagnostic: &'a Diagnostic)
 pub(crate) fn displayed_message(report: &PluginReport, diagnostic: &Diagnostic, sensitive: &FileSet) -> String {
     let path = diagnostic_path(report, diagnostic);
     let replacement = withheld(&format!("{path} {} {}", report.path, diagnostic.message), sensitive);
-    replacement.unwrap_or_else(|| redacted(&diagnostic.message).into_owned())
+    replacement.unwrap_or_else(|| redacted_about(sensitive, &diagnostic.message).into_owned())
 }
 
 impl<'a> ValidatedOutput<'a> {
@@ -187,7 +187,8 @@ impl<'a> ValidatedOutput<'a> {
     }
 
     pub(crate) fn sensitive_files(self) -> FileSet {
-        let sensitive = self.rendered.files.iter().filter(|(_, file)| file.sensitive);
+        let has_secrets = |file: &haptic_model::File| file.sensitive || !file.secret_texts.is_empty();
+        let sensitive = self.rendered.files.iter().filter(|(_, file)| has_secrets(file));
         sensitive.map(|(path, file)| (path.clone(), file.clone())).collect()
     }
 

@@ -176,7 +176,7 @@ fn masks_every_fragment_except_address_pages() {
     );
 
     let mut op = serde_json::json!([{ "key": key, "value": "networks:hunter2" }]);
-    redact_json(&mut op);
+    redact_json(&mut op, &FileSet::new());
     assert_eq!(op, serde_json::json!([{ "key": key, "value": "***" }]));
 }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{Assertion, AssertionType, ValidationTest};
 use haptic_config::merge_values;
-use haptic_model::{CONFIG_PATH, Declarations, File, FileKind, FileSet, Rendered};
+use haptic_model::{CONFIG_PATH, Declarations, File, FileKind, FileSet, Finding, Rendered};
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{HttpAccess, HttpContents, JsonPath, Snapshot, Store};
 use regex::Regex;
@@ -19,6 +19,8 @@ use crate::{
 /// The target that holds the error message of a failed render.
 const RENDERING_ERROR: &str = "rendering_error";
 const PREVIEW_CHARACTERS: usize = 200;
+const FIXTURES_HINT: &str = "a test sees only its fixtures, so add the objects that this template reads to \
+    validationTests._global.fixtures; otherwise check the spelling";
 
 /// The render of one test, against which its assertions are evaluated.
 pub(super) struct Subject<'a> {
@@ -313,7 +315,26 @@ impl<'a> Subject<'a> {
             haproxy: self.run.haproxy,
         };
         let rendered = self.renderer.render(&inputs, &mut Memo::default());
-        rendered.map_err(|error| error.to_string())
+        rendered.map_err(|mut error| {
+            for finding in error.findings.iter_mut().filter(|finding| self.is_in_reader(finding)) {
+                finding.hint = Some(FIXTURES_HINT.to_owned());
+            }
+            error.to_string()
+        })
+    }
+
+    /// Returns whether a finding is about a missing value in a template that reads an object by its name.
+    fn is_in_reader(&self, finding: &Finding) -> bool {
+        let templates = &self.run.candidate.templates;
+        let files = templates.files.values().map(|file| &file.template);
+        let maps = templates.maps.values().map(|map| &map.template);
+        let others = templates.snippets.values().chain(templates.certificates.values());
+        let mut all = others.chain(files).chain(maps).chain([&templates.config]);
+
+        let name = finding.location.as_ref().map(|location| &location.file);
+        let template = all.find(|template| Some(&template.name) == name);
+        finding.message.contains("undefined")
+            && template.is_some_and(|template| template.source.contains("get_single("))
     }
 }
 

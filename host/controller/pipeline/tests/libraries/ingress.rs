@@ -121,7 +121,7 @@ fn backend_without_annotations_uses_the_preloaded_profile() {
         ingress("web", &rule("a.b", "/", "Prefix"))
     ));
     assert_eq!(empty.plan.profiles, full.plan.profiles);
-    assert_eq!(empty.plan.profiles.len(), 3);
+    assert_eq!(empty.plan.profiles.len(), 4);
 }
 
 #[test]

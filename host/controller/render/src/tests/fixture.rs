@@ -47,6 +47,7 @@ impl Fixture {
                 write_access: crate::WriteAccess::default(),
                 raw_text: RawText::Refused,
                 unit_failure: crate::UnitFailure::LeaveOut,
+                line_breaks: crate::LineBreaks::Kept,
             },
             resources: vec![WatchedResource::new("things", &things, &[]).unwrap()],
         }

@@ -126,3 +126,10 @@ fn rejects_invalid_map_keys_and_values() {
         assert_eq!(fixture.render(&objects).findings.len(), 1, "{key} {value}");
     }
 }
+
+#[test]
+fn json_has_nothing_that_haproxy_expands() {
+    let fixture = Fixture::new("global\n  description {{ '${HOME} %[src]\\n' | tojson }}\n", &[]);
+    let config = text(&fixture.render(""), "haproxy.cfg");
+    assert!(config.contains(r#""\u0024{HOME} \u0025[src]\u000a""#), "{config}");
+}

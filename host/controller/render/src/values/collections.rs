@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    Key, ValueRead,
+    Key, Part, ValueRead,
     collection::{Collection, CollectionId, CollectionPhase, Emitter},
     data::EmittedValue,
 };
@@ -100,6 +100,19 @@ impl Collections {
 
     pub(super) fn find(&self, name: &str) -> Option<&Collection> {
         self.ids.get(name).map(|id| &self.list[*id])
+    }
+
+    /// Returns the first parts of a collection's keys, as of the end of the last render.
+    pub(crate) fn text_keys(&self, name: &str) -> Vec<Arc<str>> {
+        let keys = self
+            .find(name)
+            .into_iter()
+            .flat_map(|collection| collection.keys.keys());
+        keys.filter_map(|key| match key.0.first()? {
+            Part::Text(text) => Some(Arc::clone(text)),
+            Part::Number(_) => None,
+        })
+        .collect()
     }
 
     pub(super) fn get(&self, id: CollectionId) -> &Collection {

@@ -11,7 +11,7 @@ use haptic_api::{
 };
 use haptic_kubernetes::kinds::{CFG, CRT_LIST_FILE, GENERAL_FILE, Kind, MAP_FILE, to_json};
 use haptic_model::{CONFIG_PATH, Digest, File, FileKind, FilePath, Framer};
-use haptic_pipeline::redact::{has_private_key, redacted};
+use haptic_pipeline::redact::{has_private_key, redacted_from};
 use haptic_stages::events::Render;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
@@ -284,7 +284,7 @@ impl RedactedText {
     pub(super) fn from_file(file: &File) -> Result<Self, WithheldReason> {
         classify_file(file)?;
         let text = String::from_utf8_lossy(&file.content);
-        Ok(Self::new(redacted(&text).into_owned()))
+        Ok(Self::new(redacted_from(file, &text).into_owned()))
     }
 
     /// Returns the placeholder that is published instead of a withheld configuration.

@@ -13,6 +13,9 @@ use crate::{
 };
 
 const GO_HAPTIC_PREFIX: &str = "haproxy-haptic.org/";
+/// The keys with which other products name objects that may restrict access.
+pub(super) const FOREIGN_REFERENCES: [&str; 2] =
+    ["traefik.ingress.kubernetes.io/router.middlewares", "konghq.com/plugins"];
 
 /// Returns whether the name or the text of an annotation suggests that it restricts access, whatever its prefix.
 pub(crate) fn suggests_restriction(key: &str, value: &Value) -> bool {
@@ -26,6 +29,9 @@ pub(crate) fn suggests_restriction(key: &str, value: &Value) -> bool {
         return true;
     }
 
+    if FOREIGN_REFERENCES.contains(&key) {
+        return !text.split(',').all(is_harmless_reference);
+    }
     if is_snippet(key) {
         return regex!(r"\b(?:deny|internal|reject|tarpit|silent-drop|auth\w*|(?:return|status)\s+4\d\d)\b")
             .is_match(text);
@@ -34,6 +40,15 @@ pub(crate) fn suggests_restriction(key: &str, value: &Value) -> bool {
         .iter()
         .any(|word| text.eq_ignore_ascii_case(word));
     (names_access_control(key) && !is_off) || restricts_in_go_haptic(key, text)
+}
+
+/// Returns whether the name of another product's middleware states a job that is not access control. The controller
+/// does not watch those objects, so any other may be a login.
+fn is_harmless_reference(name: &str) -> bool {
+    let states_job =
+        regex!("(?i)redirect|https|hsts|headers|cors|compress|gzip|strip-?prefix|add-?prefix|rewrite|retry|buffer");
+    let suggests_access = regex!("(?i)auth|login|sso|oidc|jwt|allow|deny|list|chain");
+    name.trim().is_empty() || (states_job.is_match(name) && !suggests_access.is_match(name))
 }
 
 /// Returns whether ingress controllers use the name in a key for access control, or for text that may have some.

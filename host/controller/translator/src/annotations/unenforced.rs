@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 use super::{
     Table, basic,
     fields::PREFIX,
-    restricting::{names_access_control, restricts_in_controller, suggests_restriction},
+    restricting::{FOREIGN_REFERENCES, names_access_control, restricts_in_controller, suggests_restriction},
 };
 use crate::{
     options::{self, OptionMap},
     translation::{
-        Detail, Finding, Query, Reason, Result, Translation, annotation_field, controller_key_name,
+        Detail, Finding, Metadata, Query, Reason, Result, Translation, annotation_field, controller_key_name, pair,
         policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
         to_text,
     },
@@ -50,6 +50,8 @@ struct UnenforcedKey {
     field: String,
     /// Whether it belongs to a product for which haptic has no library.
     is_foreign: bool,
+    /// The key and the text of an annotation.
+    annotation: Option<[String; 2]>,
 }
 
 /// Whether haptic enforces any access control on a route. Charts often have keys for several controllers, so another
@@ -109,7 +111,7 @@ pub(crate) fn has_known_prefix(key: &str) -> bool {
 
 /// Returns whether a key must be classified, without reading its value.
 fn is_suspect(key: &str) -> bool {
-    has_known_prefix(key) || names_access_control(key)
+    has_known_prefix(key) || names_access_control(key) || FOREIGN_REFERENCES.contains(&key)
 }
 
 /// Decides whether an annotation asks for access control. `all` has the annotations beside it.
@@ -153,6 +155,7 @@ fn classify(translation: &mut Translation, key: &str, all: &OptionMap) -> Result
         label,
         field: annotation_field(key),
         is_foreign,
+        annotation: Some(pair(key, text)),
     }))
 }
 
@@ -201,6 +204,7 @@ impl UnenforcedKeys {
                     label,
                     field: format!("metadata.labels['{key}']"),
                     is_foreign: false,
+                    annotation: None,
                 });
             }
         }
@@ -220,7 +224,24 @@ impl UnenforcedKeys {
         let annotations = read_suspects(translation, &object, "annotations")?;
         let labels = read_suspects(translation, &object, "labels")?.into();
         let found = Self::find(translation, &annotations, &labels, |_| false)?;
-        Ok(found.on(kind, namespace, name))
+        Ok(found.on(kind, &format!("{namespace}/{name}")))
+    }
+
+    /// Finds the keys of a Namespace or a class. Other products' keys mean other things there, such as a network policy.
+    pub(crate) fn find_on_enclosing(translation: &mut Translation, kind: &str, metadata: &Metadata) -> Result<Self> {
+        let annotations = metadata.annotations().map(|(key, value)| (key.clone(), value.clone()));
+        let found = Self::find(translation, &annotations.collect(), &metadata.labels, |key| {
+            !has_known_prefix(key)
+        })?;
+        Ok(found.on(kind, &metadata.name))
+    }
+
+    /// Removes the annotations that an Ingress has too, with the same text. Kustomize's `commonAnnotations` makes such
+    /// copies, and the Ingress's own is enforced or closes its routes.
+    pub(crate) fn remove_copies_of(&mut self, ingress: &Metadata) {
+        let is_copy =
+            |[key, text]: &[String; 2]| ingress.annotation(key).is_some_and(|own| to_text(own).trim() == text);
+        self.0.retain(|key| !key.annotation.as_ref().is_some_and(is_copy));
     }
 
     /// Finds the keys of a Service. For an Ingress, the libraries of the HAProxy controllers read some of them.
@@ -240,13 +261,13 @@ impl UnenforcedKeys {
         }
         let is_handled = |key: &str| tables.iter().any(|table| table.service_key_restricts(key).is_some());
         let found = Self::find(translation, &annotations, &labels, is_handled)?;
-        Ok(found.on("Service", namespace, name))
+        Ok(found.on("Service", &format!("{namespace}/{name}")))
     }
 
     /// Names the object that has the keys, for the findings of another object.
-    fn on(mut self, kind: &str, namespace: &str, name: &str) -> Self {
+    fn on(mut self, kind: &str, name: &str) -> Self {
         for key in &mut self.0 {
-            key.label = format!("{} on {kind} {namespace}/{name}", key.label);
+            key.label = format!("{} on {kind} {name}", key.label);
             key.field.clear();
         }
         self
@@ -349,6 +370,23 @@ mod tests {
                 "haproxy.router.openshift.io/ip_whitelist",
                 "192.0.2.0/24",
                 unless_protected,
+            ),
+            (FOREIGN_REFERENCES[0], "shop-login@kubernetescrd", unless_protected),
+            (
+                FOREIGN_REFERENCES[0],
+                "shop-compress@file, shop-a@file",
+                unless_protected,
+            ),
+            (
+                FOREIGN_REFERENCES[0],
+                "shop-auth-headers@kubernetescrd",
+                unless_protected,
+            ),
+            (FOREIGN_REFERENCES[1], "key-auth", unless_protected),
+            (
+                FOREIGN_REFERENCES[0],
+                "shop-redirect-https@kubernetescrd, gzip@file",
+                never,
             ),
             ("alb.ingress.kubernetes.io/auth-type", "none", never),
             ("alb.ingress.kubernetes.io/inbound-cidrs", "0.0.0.0/0, ::/0", never),

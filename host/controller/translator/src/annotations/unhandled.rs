@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::{
     basic,
     fields::PREFIX,
+    restricting::FOREIGN_REFERENCES,
     unenforced::{Protection, UnenforcedKeys, meant_name, name_under_similar_prefix, native_names},
 };
 use crate::{
@@ -12,9 +13,6 @@ use crate::{
     options::OptionMap,
     translation::{Detail, Finding, Reason, Result, Translation, annotation_field, controller_key_name},
 };
-
-/// The keys with which other products name objects that may or may not restrict access.
-const FOREIGN_REFERENCES: [&str; 2] = ["traefik.ingress.kubernetes.io/router.middlewares", "konghq.com/plugins"];
 
 /// Keys, each with its text for a message.
 #[derive(Default)]

@@ -37,6 +37,9 @@ pub(crate) struct BackendRules {
     has_route_timeouts: bool,
     #[serde(skip_serializing_if = "is_default")]
     has_affinity: bool,
+    /// Whether the connect timeout must include a TLS handshake.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) has_tls: bool,
     #[serde(skip_serializing_if = "is_default")]
     retry_on: Option<RetryOn>,
     #[serde(skip_serializing_if = "is_default")]

@@ -6,6 +6,7 @@ mod tests;
 mod validation;
 
 use crate::annotations::unenforced::{Protection, UnenforcedKeys};
+use crate::translation::Query;
 use crate::translation::{Collection, Reason, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
@@ -122,7 +123,7 @@ pub(crate) fn program_gateway(translation: &mut Translation, input: GatewayInput
     let spec: GatewaySpec = input.spec()?;
     let id = &metadata.id();
     let owner = ListenerOwner::from_gateway(&metadata);
-    let unenforced = UnenforcedKeys::find_on_parent(translation, "Gateway", &metadata.namespace, &metadata.name)?;
+    let unenforced = find_gateway_keys(translation, &metadata.namespace, &metadata.name)?;
     unenforced.report(translation, Protection::Enforced)?;
     let settings = &input.settings;
     ObjectListeners {
@@ -135,6 +136,21 @@ pub(crate) fn program_gateway(translation: &mut Translation, input: GatewayInput
         unenforced,
     }
     .declare(translation)
+}
+
+/// Returns the keys with which a Gateway and its class ask for access control.
+fn find_gateway_keys(translation: &mut Translation, namespace: &str, name: &str) -> Result<UnenforcedKeys> {
+    let mut keys = UnenforcedKeys::find_on_parent(translation, "Gateway", namespace, name)?;
+
+    let gateway = Query::object("gateways", &[namespace, name]);
+    let class: String = translation.get(gateway.field(&["spec", "gatewayClassName"]))?;
+    let class_metadata = translation.get(Query::object("gatewayclasses", &[&class]).field(&["metadata"]))?;
+    keys.extend(&UnenforcedKeys::find_on_enclosing(
+        translation,
+        "GatewayClass",
+        &class_metadata,
+    )?);
+    Ok(keys)
 }
 
 pub(crate) fn program_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
@@ -159,12 +175,7 @@ pub(crate) fn program_set(translation: &mut Translation, input: GatewayInput) ->
         UnenforcedKeys::find_on_parent(translation, "ListenerSet", &metadata.namespace, &metadata.name)?;
     unenforced.report(translation, Protection::Enforced)?;
     let (namespace, name) = set.gateway.split_once('/').unwrap_or_default();
-    unenforced.extend(&UnenforcedKeys::find_on_parent(
-        translation,
-        "Gateway",
-        namespace,
-        name,
-    )?);
+    unenforced.extend(&find_gateway_keys(translation, namespace, name)?);
 
     ObjectListeners {
         id: &set.gateway,

@@ -157,6 +157,11 @@ pub(super) fn is_name_of_default(translation: &mut Translation, name: &str) -> R
     Ok(read_default(translation)?.is_some_and(|default| default.names.iter().any(|own| own == name)))
 }
 
+/// Returns whether the certificate of the setting `default_certificate` is valid for a host.
+pub(super) fn default_covers(translation: &mut Translation, host: &str) -> Result<bool> {
+    Ok(read_default(translation)?.is_some_and(|default| is_valid_for(&default.names, host)))
+}
+
 fn read_default(translation: &mut Translation) -> Result<Option<Certificate>> {
     let setting = translation.value(Query::setting("default_certificate"));
     let Some((namespace, name)) = default_secret(&setting).filter(|secret| exists(translation, *secret)) else {

@@ -19,18 +19,19 @@ use super::{
     plan,
 };
 use crate::{
-    annotations::unenforced::has_known_prefix,
+    annotations::{enclosing, unenforced::has_known_prefix},
     backends::rules::BackendRules,
     entries::Encoder,
     isolation::Isolation,
     listed,
+    options::OptionMap,
     policies::ingress::{AppliedPolicies, Reporting},
     translation::{Result, Translation},
 };
 
 pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result<()> {
     let Ingress {
-        mut metadata,
+        metadata,
         spec: mut given_spec,
     } = ingress;
     let isolation = Isolation::read(translation)?;
@@ -45,7 +46,11 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     }
     let spec = &spec;
 
-    let own_annotations = metadata.take_annotations();
+    let enclosing_keys = enclosing::read_for_ingress(translation, &metadata, &given_spec)?;
+    let own_annotations: OptionMap = metadata
+        .annotations()
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect();
     let metadata = &metadata;
     let has_annotations = !own_annotations.is_empty() || metadata.label_keys().any(has_known_prefix);
     let policies = AppliedPolicies::read(translation, metadata, own_annotations, Reporting::Findings)?;
@@ -70,11 +75,15 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
         passthrough: translation.setting("tls_passthrough")?,
         directives: isolation != Isolation::Strict,
     };
-    let has_options = has_annotations || policies.exist || hosts.has_facts() || translation.has_options_for_all()?;
+    let has_options = has_annotations
+        || !enclosing_keys.is_empty()
+        || policies.exist
+        || hosts.has_facts()
+        || translation.has_options_for_all()?;
     let mut applied = AppliedAnnotations::default();
     if has_options {
         let annotations = IngressAnnotations::read(translation, metadata, &closer, &policies)?;
-        applied = annotations.apply(translation, &metadata.labels, &closer, allowed)?;
+        applied = annotations.apply(translation, &metadata.labels, &enclosing_keys, &closer, allowed)?;
     }
 
     let needs_outline: bool = translation.setting("_ingress_outlines")?;

@@ -433,6 +433,21 @@ async fn failover(haproxy: HaproxyBuild) -> Result<()> {
     for count in 3..20 {
         assert_eq!(send(proxy, "INCR count").await?, format!(":{count}"));
     }
+
+    // A write to either of two primaries may be lost, so none is acknowledged.
+    let second = format!("{}:6380", shop.address(43)).parse()?;
+    assert_eq!(send(second, "REPLICAOF NO ONE").await?, "+OK");
+    let is_refused = async || (!send(proxy, "PING").await.is_ok_and(|reply| reply == "+PONG")).then_some(());
+    eventually("connections are refused", is_refused).await;
+    for _ in 0..10 {
+        assert!(
+            !send(proxy, "INCR count")
+                .await
+                .is_ok_and(|reply| reply.starts_with(':'))
+        );
+    }
+    send(second, &format!("REPLICAOF {} 6380", shop.address(42))).await?;
+    wait_for(proxy, "INCR count", ":20").await;
     assert_eq!(haptic.processes()?.worker, worker);
     Ok(())
 }

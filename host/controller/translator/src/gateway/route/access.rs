@@ -13,6 +13,7 @@ use crate::closing::{ClosedRequests, close_route};
 use crate::{
     annotations::{
         defaults::{DEFAULT_ACCESS, DefaultAccess},
+        enclosing,
         restricting::suggests_restriction,
         unenforced::{Protection, UnenforcedKeys},
     },
@@ -197,6 +198,10 @@ impl RouteScope<'_> {
         if self.access.unenforced.labels(Protection::Enforced).is_empty() {
             keys.extend(&self.access.unenforced);
         }
+        keys.extend(&enclosing::read_for_namespace(
+            translation,
+            &self.route.metadata.namespace,
+        )?);
         if let Some(attachment) = self.group.first() {
             keys.extend(&attachment.context.unenforced);
         }

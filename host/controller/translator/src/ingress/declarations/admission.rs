@@ -6,7 +6,11 @@ use crate::translation::{Finding, Metadata, PartLabel, Query, Result, Stop, Tran
 use serde_json::{Value, json};
 
 use crate::{
-    annotations::{basic, unenforced::Protection, unhandled},
+    annotations::{
+        basic,
+        unenforced::{Protection, UnenforcedKeys},
+        unhandled,
+    },
     backends::{
         Backend, BackendKind,
         rules::{BackendRules, HaproxyVersion},
@@ -87,6 +91,7 @@ impl<'a> IngressAnnotations<'a> {
         self,
         translation: &mut Translation,
         labels: &Value,
+        enclosing_keys: &UnenforcedKeys,
         path_closer: &IngressPathCloser<'_>,
         allowed: AllowedFeatures,
     ) -> Result<AppliedAnnotations> {
@@ -108,6 +113,7 @@ impl<'a> IngressAnnotations<'a> {
         let mut is_closed = summary.closed || policies.is_closed;
         let protection = Protection::enforced_if(summary.protected);
         is_closed |= unhandled::report(translation, annotations, labels, &summary.handled, protection)?;
+        is_closed |= enclosing_keys.report(translation, protection)?;
         if is_closed && !summary.guarded && !policies.is_closed {
             path_closer.close(translation, CloseCondition::Failed)?;
         }

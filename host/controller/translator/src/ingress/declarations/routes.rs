@@ -213,7 +213,8 @@ impl<'a> RouteBuilder<'a> {
             return Ok(*is_closed);
         }
 
-        let keys = UnenforcedKeys::find_on_service(translation, "Ingress", &self.metadata.namespace, &name)?;
+        let mut keys = UnenforcedKeys::find_on_service(translation, "Ingress", &self.metadata.namespace, &name)?;
+        keys.remove_copies_of(self.metadata);
         let is_closed = keys.report(translation, self.applied.protection)?;
         self.closed_services.insert(name, is_closed);
         Ok(is_closed)

@@ -320,7 +320,7 @@ impl Planner<'_> {
             is_protected: self.is_protected,
             uses_fallback: fallback.is_some(),
             host: target::Host {
-                has_tls: self.has_tls(translation, host, options)?,
+                has_tls: self.has_tls(translation, host, options, resolved)?,
                 has_client_ca: facts.client_ca().is_some(),
             },
             settings: self.settings,

@@ -79,10 +79,28 @@ impl Planner<'_> {
     }
 
     /// Returns whether a host counts as having a certificate for the HTTPS redirect.
-    pub(super) fn has_tls(&self, translation: &mut Translation, host: &str, options: &Options) -> Result<bool> {
+    pub(super) fn has_tls(
+        &self,
+        translation: &mut Translation,
+        host: &str,
+        options: &Options,
+        resolved: &ResolvedReferences,
+    ) -> Result<bool> {
+        if options.https_redirect != Some(HttpsRedirect::WithTls) {
+            return Ok(false);
+        }
+        if self.has_own_tls(translation, host, options)? {
+            return Ok(true);
+        }
+
+        // No client should send a credential in plain text to a host that has a valid certificate.
+        let checks = resolved.checks.iter().chain(&self.checks.defaults);
+        Ok(options.asks_for_credential(checks) && certificates::default_covers(translation, host)?)
+    }
+
+    fn has_own_tls(&self, translation: &mut Translation, host: &str, options: &Options) -> Result<bool> {
         let covers = |(_, hosts): (_, Vec<&str>)| hosts.contains(&host) || hosts.contains(&&*parent_wildcard(host));
         Ok(match options {
-            _ if options.https_redirect != Some(HttpsRedirect::WithTls) => false,
             _ if is_on(options.redirect_by_own_tls) => self.spec.has_tls(),
             _ if host.is_empty() => false,
             _ if is_on(options.like_nginx) => self.spec.has_tls() || self.marks.has_tls(host),
