@@ -31,7 +31,7 @@ fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
         .map(|function| function.name.as_str())
         .filter(|name| !name.contains('.'));
     let globals = names(&notes.variables).chain(names(&notes.functions)).chain(plain);
-    // The compiler inserts this call and the filter `_assigned`. Templates do not use them.
+    // The compiler inserts this call and the filters that start with `_`. Templates do not use them.
     let globals = globals.chain(["_called_at"]);
     // A private setting, which only the bundled libraries may read.
     let globals = globals.chain(["_is_bundled_only"]);
@@ -45,7 +45,9 @@ fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
         .iter()
         .chain(plugins.values().flatten())
         .map(|filter| filter.name.as_str());
-    let filters = described.chain(names(&notes.filters)).chain(["_assigned"]);
+    let filters = described
+        .chain(names(&notes.filters))
+        .chain(["_assigned", "_in_single_quotes"]);
     ensure_listed(
         &format!("the filters in {SOURCE}"),
         filters,
