@@ -229,7 +229,8 @@ spec:
         end)
 
         -- The agent calls this for an idle tunnel that the client has closed, on which `shutdown session` has no effect.
-        core.register_cli({ "haptic", "end-input" }, "haptic end-input <fd> <port> : end a half-closed tunnel", function(_, _, _, socket, port)
+        local END_INPUT_USAGE = "haptic end-input <fd> <port> : end a half-closed tunnel"
+        core.register_cli({ "haptic", "end-input" }, END_INPUT_USAGE, function(_, _, _, socket, port)
           engine.end_input(tonumber(socket), tonumber(port))
         end)
     route-deadlines.lua:
