@@ -1,5 +1,5 @@
 //! Finds the route in the maps: plain paths, patterns, tests, weights, wildcards, closed paths, and the access control
-//! of a path's other interpretations. `route.rs` in the crate `route-model` has the formats of the routes.
+//! of a path's other interpretations. The crate `route-model` decodes the lines of the maps.
 
 mod candidates;
 mod ingresses;
@@ -9,13 +9,13 @@ mod readings;
 use std::rc::Rc;
 
 use bstr::ByteSlice as _;
-use route_model::CLOSED_BACKEND;
+pub(crate) use route_model::DEFAULT_BACKEND;
+pub use route_model::TargetText;
 
 pub(crate) use self::candidates::RouteCaches;
 use crate::{Engine, EngineError, Environment, HashMap, Headers, Interrupt, MapName, Request, RouteQuery, paths};
 
-/// The names that stand for the responses 404, 400, 403, 421 and 500.
-pub(crate) const DEFAULT_BACKEND: &str = "haptic-default";
+/// The names that stand for the responses 400, 403, 421 and 500.
 const AMBIGUOUS_BACKEND: &str = "haptic-ambiguous";
 pub const CLOSED_PATH_BACKEND: &str = "haptic-closed-path";
 pub(crate) const MISDIRECTED_BACKEND: &str = "haptic-misdirected";
@@ -43,14 +43,6 @@ pub(crate) struct Router<'a> {
     /// The query by its decoded names, once a test has needed it.
     parameters: Option<HashMap<Vec<u8>, &'a [u8]>>,
     headers: &'a Headers<'a>,
-}
-
-/// The parts of the text `BACKEND|ROUTE|PARAMETERS`. The last two are optional.
-#[derive(Clone, Copy)]
-pub struct TargetText<'a> {
-    pub backend: &'a str,
-    pub route: &'a str,
-    pub parameters: &'a str,
 }
 
 /// Returns the host names that match a host on a listener, the most specific first.
@@ -226,55 +218,5 @@ impl<'a> Router<'a> {
             }
         }
         Ok(false)
-    }
-}
-
-// === impl TargetText ===
-
-impl<'a> TargetText<'a> {
-    pub fn split(text: &'a str) -> Self {
-        let split_first = |text: &'a str| match text.as_bytes().find_byte(b'|') {
-            Some(end) => (&text[..end], &text[end + 1..]),
-            None => (text, ""),
-        };
-        let (backend, rest) = split_first(text);
-        let (route, parameters) = split_first(rest);
-        Self {
-            backend,
-            route,
-            parameters,
-        }
-    }
-
-    /// Returns whether a parameter starts with `start`. Fragments need not be expanded first, because they replace only
-    /// values.
-    fn has(self, start: &str) -> bool {
-        self.parameters.split('&').any(|parameter| parameter.starts_with(start))
-    }
-
-    pub(crate) fn is_closed(self) -> bool {
-        self.backend.starts_with(CLOSED_BACKEND)
-    }
-
-    /// Returns whether this target delegates the request to the route tables of a Gateway.
-    fn is_moved(self) -> bool {
-        self.backend == route_model::MOVED_BACKEND
-    }
-
-    pub(crate) fn is_guarded(self) -> bool {
-        self.is_closed() || self.has("guard=1")
-    }
-
-    /// Returns whether this is the route for a host's remaining paths, which protects no backend.
-    pub(crate) fn is_remainder(self) -> bool {
-        self.backend == DEFAULT_BACKEND && !self.route.is_empty()
-    }
-
-    /// Returns the namespace in the route of an Ingress, or else in the name of its backend.
-    fn namespace(self) -> &'a str {
-        self.route
-            .split_once('/')
-            .or(self.backend.split_once('_'))
-            .map_or(self.backend, |(namespace, _)| namespace)
     }
 }

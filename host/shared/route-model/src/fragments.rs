@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::{regex, text};
+use crate::text;
 
 /// The size of one entry. It fits into a runtime command for an old worker.
 pub(crate) const FRAGMENT_BYTES: usize = 7_000;
@@ -25,6 +25,14 @@ const SHORT_BYTES: usize = 128;
 #[derive(Debug, Default, Serialize)]
 pub struct Fragments(BTreeMap<String, String>);
 
+/// A key of a fragment in a text.
+pub struct FragmentReference<'a> {
+    /// The key without its `@`.
+    pub digest: &'a str,
+    /// The text up to the next key.
+    pub following: &'a str,
+}
+
 impl Fragments {
     /// The host recognizes a key of `@` and this many digits, and adds its entry before any that refers to it.
     pub const DIGITS: usize = 32;
@@ -34,11 +42,33 @@ impl Fragments {
         text.contains('@')
     }
 
-    /// Replaces each key in the text with its fragment.
+    /// Returns the text before the first key, and the keys. An error has the text after an `@` that is too short for one.
+    pub fn split(text: &str) -> (&str, impl Iterator<Item = Result<FragmentReference<'_>, &str>>) {
+        let mut pieces = text.split('@');
+        let start = pieces.next().unwrap_or_default();
+        let references = pieces.map(|piece| match piece.split_at_checked(Self::DIGITS) {
+            Some((digest, following)) => Ok(FragmentReference { digest, following }),
+            None => Err(piece),
+        });
+        (start, references)
+    }
+
+    /// Replaces each key in the text with its fragment. Any other `@` stays.
     pub fn expand(text: &str, mut fragment: impl FnMut(&str) -> String) -> String {
-        regex!("@[0-9a-f]{32}")
-            .replace_all(text, |found: &regex_lite::Captures<'_>| fragment(&found[0]))
-            .into_owned()
+        let (start, references) = Self::split(text);
+
+        let mut expanded = start.to_owned();
+        for reference in references {
+            match reference {
+                Ok(FragmentReference { digest, following }) if is_lower_hex(digest) => {
+                    expanded.push_str(&fragment(&format!("@{digest}")));
+                    expanded.push_str(following);
+                }
+                Ok(FragmentReference { digest, following }) => expanded.extend(["@", digest, following]),
+                Err(piece) => expanded.extend(["@", piece]),
+            }
+        }
+        expanded
     }
 
     pub fn is_empty(&self) -> bool {
@@ -75,4 +105,8 @@ impl IntoIterator for Fragments {
     fn into_iter(self) -> Self::IntoIter {
         self.0.into_iter()
     }
+}
+
+fn is_lower_hex(text: &str) -> bool {
+    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }

@@ -1,4 +1,4 @@
-//! The typed route model, and its encoding as map entries. docs/reference/routes.md describes the fields.
+//! The typed route model, and its encoding as map entries and back. docs/reference/routes.md describes the fields.
 //!
 //! Unknown fields are errors, because a misspelt restriction must never leave a route open.
 #![forbid(unsafe_code)]
@@ -10,6 +10,7 @@ mod filters;
 mod fragments;
 mod headers;
 mod levels;
+mod line;
 mod listed;
 mod matching;
 pub mod pattern;
@@ -27,9 +28,10 @@ pub use address_lists::{AddressPage, ListReference, MAX_NETWORKS, PageResult, st
 pub use block::{Block, Location, LocationMatch, Rule};
 pub use checks::Check;
 pub use filters::Filters;
-pub use fragments::Fragments;
+pub use fragments::{FragmentReference, Fragments};
 pub use headers::{Header, HeaderNames, Headers, append_block, read_block, write_block};
 pub use levels::{Level, OuterPolicy};
+pub use line::{CandidateText, ConditionalText, TargetText, TestText, WeightedText};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
 pub use policy::{
     AccessControl, AddressAction, Affinity, ApiKey, AuthCacheSettings, BasicAuth, Canary, ClientCertificate,
@@ -40,4 +42,4 @@ pub use prefixes::can_match_path;
 pub use regex_lite::Regex;
 pub use restrictions::{Restrictions, Winner};
 pub use route::{Candidate, MapEntry, Route, RouteEntries};
-pub use target::{CLOSED_BACKEND, MOVED_BACKEND, StoredSettings, Target};
+pub use target::{CLOSED_BACKEND, DEFAULT_BACKEND, MOVED_BACKEND, StoredSettings, Target};

@@ -203,6 +203,26 @@ impl Match {
     }
 }
 
+// === impl Subject ===
+
+impl Subject {
+    /// Returns its name in the text of a test.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Method => "method",
+            Self::Path => "path",
+            Self::Header => "header",
+            Self::Query => "query",
+        }
+    }
+
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        [Self::Method, Self::Path, Self::Header, Self::Query]
+            .into_iter()
+            .find(|subject| subject.name() == name)
+    }
+}
+
 // === impl Test ===
 
 impl Test {
@@ -224,12 +244,13 @@ impl Test {
     /// Encodes the test. A value that `shorten` stores gets a digest, so that a comparison need not read it.
     pub(crate) fn encode_with(&self, shorten: &mut dyn FnMut(String) -> String) -> String {
         let Self(subject, name, operator, value) = self;
-        let (subject, name) = match subject {
-            Subject::Method => ("method", String::new()),
-            Subject::Path => ("path", String::new()),
-            Subject::Header => ("header", name.to_ascii_lowercase()),
-            Subject::Query => ("query", name.clone()),
+        let name = match subject {
+            Subject::Method | Subject::Path => String::new(),
+            Subject::Header => name.to_ascii_lowercase(),
+            Subject::Query => name.clone(),
         };
+
+        let subject = subject.name();
         let name = shorten(text::encode(&name, ""));
         let encoded = shorten(text::encode(value, ""));
         match operator {

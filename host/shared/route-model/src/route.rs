@@ -2,7 +2,8 @@
 //!
 //! One map value determines a route's whole decision, so a route and its policy change in one runtime command. The
 //! routes of a listener are in `routes.map`, and their key is `LISTENER|HOST|PREFIX/`, or `LISTENER|HOST|PATH/?` for an
-//! exact path. `HOST` is a name, a wildcard or empty. Text from objects is percent-encoded.
+//! exact path. `HOST` is a name, a wildcard or empty. Text from objects is percent-encoded. `line.rs` decodes
+//! the values.
 //!
 //! ```text
 //! value      candidate^candidate^…

@@ -6,10 +6,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, Filters, Fragments, Level, Limits, ListedFacts, Policy, policy::is_default, text};
+use crate::{Check, Filters, Fragments, Level, Limits, ListedFacts, Policy, TargetText, policy::is_default, text};
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
+/// The backend that responds with 404.
+pub const DEFAULT_BACKEND: &str = "haptic-default";
 /// The backend of an entry that passes its requests from the Ingresses to a shared Gateway. The name of its route is
 /// `NAMESPACE/GATEWAY-NAMESPACE_GATEWAY-NAME_KIND_NAME`.
 pub const MOVED_BACKEND: &str = "haptic-moved";
@@ -179,8 +181,11 @@ impl Target {
 
     /// Returns the target and the name of its route, or `None` if the text has an unknown or invalid field.
     pub fn decode(encoded: &str) -> Option<(Self, String)> {
-        let mut parts = encoded.splitn(3, '|');
-        let [backend, route, parameters] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        let TargetText {
+            backend,
+            route,
+            parameters,
+        } = TargetText::split(encoded);
         Some((
             Self {
                 backend: text::decode(backend)?,

@@ -7,7 +7,9 @@
 use std::rc::Rc;
 
 use bstr::ByteSlice as _;
-use route_model::{Fragments, Restrictions, Subject, text};
+use route_model::{
+    CandidateText, FragmentReference, Fragments, Operator, Restrictions, Subject, TestText, WeightedText, text,
+};
 use sha2::{Digest as _, Sha256};
 
 use super::{Router, TargetText, route_tenant};
@@ -141,7 +143,7 @@ impl Router<'_> {
             };
             let mut candidates = Vec::new();
             let mut shares = HashMap::<String, usize>::default();
-            for part in text.split('^').filter(|part| !["", "?"].contains(part)) {
+            for part in CandidateText::split(&text) {
                 let candidate = self.parse_candidate(&mut own, part)?;
                 if let Candidate::Conditional(conditional) = &candidate {
                     *shares.entry(conditional.tenant.clone()).or_default() += part.len();
@@ -167,59 +169,41 @@ impl Router<'_> {
     }
 
     fn parse_candidate(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<Candidate, Interrupt> {
-        let Some(rest) = text.strip_prefix('?') else {
-            return Ok(Candidate::Target(text.into()));
+        let conditional = match CandidateText::parse(text).ok_or(EngineError::InvalidTarget)? {
+            CandidateText::Target(target) => return Ok(Candidate::Target(target.into())),
+            CandidateText::Page(key) => return Ok(Candidate::Page(key.to_owned())),
+            CandidateText::Conditional(conditional) => conditional,
         };
-        if rest.starts_with('@') {
-            return Ok(Candidate::Page(rest.to_owned()));
-        }
-        let (tests, targets) = rest
-            .trim_start_matches('?')
-            .split_once('>')
-            .ok_or(EngineError::InvalidTarget)?;
-        let mut tests = tests.split('&');
-        let key_length = tests
-            .next()
-            .and_then(|length| length.parse().ok())
-            .ok_or(EngineError::InvalidTarget)?;
-        let tests = tests
+
+        let tests = conditional
+            .tests()
             .map(|test| self.parse_test(lookup, test))
             .collect::<Result<_, _>>()?;
-        let first = TargetText::split(targets.split('!').next().unwrap_or_default());
-        let targets = if targets.starts_with(['@', '|']) {
-            first.backend
-        } else {
-            targets
-        }
-        .to_owned();
         Ok(Candidate::Conditional(ConditionalCandidate {
-            key_length,
+            key_length: conditional.key_length,
             tests,
-            targets,
-            tenant: route_tenant(first.route).to_owned(),
+            targets: conditional.targets.to_owned(),
+            tenant: route_tenant(conditional.route.unwrap_or_default()).to_owned(),
         }))
     }
 
     fn parse_test(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<MatchTest, Interrupt> {
-        let fields: Vec<_> = text.split(':').collect();
-        let [kind, name, operator, value, ref digest @ ..] = fields[..] else {
-            return Err(EngineError::InvalidTarget.into());
-        };
-        let subject = match kind {
-            "method" => Subject::Method,
-            "path" => Subject::Path,
-            "header" => Subject::Header,
-            "query" => Subject::Query,
-            _ => return Err(EngineError::InvalidTarget.into()),
-        };
+        let TestText {
+            subject,
+            name,
+            operator,
+            value,
+            digest,
+        } = TestText::parse(text).ok_or(EngineError::InvalidTarget)?;
+
         let expected = match (operator, digest) {
-            ("equals", []) => ExpectedValue::Value(paths::decode(value.as_bytes())),
-            ("equals", [digest]) => ExpectedValue::Digest(digest.as_bytes().to_ascii_lowercase()),
-            ("matches", []) if Fragments::are_in(value) => ExpectedValue::StoredPattern(value.to_owned()),
-            ("matches", []) => ExpectedValue::Pattern(whole_match(value).ok_or(EngineError::InvalidPattern)?),
-            _ => return Err(EngineError::InvalidTarget.into()),
+            (Operator::Equals, None) => ExpectedValue::Value(paths::decode(value.as_bytes())),
+            (Operator::Equals, Some(digest)) => ExpectedValue::Digest(digest.as_bytes().to_ascii_lowercase()),
+            (Operator::Matches, _) if Fragments::are_in(value) => ExpectedValue::StoredPattern(value.to_owned()),
+            (Operator::Matches, _) => ExpectedValue::Pattern(whole_match(value).ok_or(EngineError::InvalidPattern)?),
         };
-        let source = format!("{kind}:{name}:{}", digest.len()).into();
+
+        let source = format!("{}:{name}:{}", subject.name(), u8::from(digest.is_some())).into();
         Ok(MatchTest {
             subject,
             name: paths::decode(self.expand(lookup, name)?.as_bytes()),
@@ -230,12 +214,11 @@ impl Router<'_> {
 
     /// Replaces each key of a fragment with its text.
     fn expand(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<String, Interrupt> {
-        let mut pieces = text.split('@');
-        let mut expanded = pieces.next().unwrap_or_default().to_owned();
-        for piece in pieces {
-            let (digest, rest) = piece
-                .split_at_checked(Fragments::DIGITS)
-                .ok_or(EngineError::InvalidTarget)?;
+        let (start, references) = Fragments::split(text);
+
+        let mut expanded = start.to_owned();
+        for reference in references {
+            let FragmentReference { digest, following } = reference.map_err(|_| EngineError::InvalidTarget)?;
             let fragment = self.engine.routes.texts.get_sized(digest, || {
                 let text = self
                     .lookup(MapName::Routes, &[b"@", digest.as_bytes()])?
@@ -243,7 +226,7 @@ impl Router<'_> {
                 Ok::<_, Interrupt>(((*text).to_owned(), text.len()))
             })?;
             lookup.count(fragment.len())?;
-            expanded.extend([fragment.as_str(), rest]);
+            expanded.extend([fragment.as_str(), following]);
         }
         Ok(expanded)
     }
@@ -322,17 +305,14 @@ impl Router<'_> {
             .starts_with('@')
             .then(|| self.expand(lookup, &candidate.targets))
             .transpose()?;
-        let targets = stored.as_ref().unwrap_or(&candidate.targets).split('!').map(|text| {
-            let (weight, target) = text.split_once('*')?;
-            Some((weight.parse::<u32>().ok().filter(|weight| *weight > 0)?, target))
-        });
+        let targets = WeightedText::parse_all(stored.as_ref().unwrap_or(&candidate.targets));
         let targets: Vec<_> = targets.collect::<Option<_>>().ok_or(EngineError::InvalidTarget)?;
         let Some(routed) = lookup.routed else {
             let mut rest = self
                 .environment
-                .draw(targets.iter().map(|(weight, _)| u64::from(*weight)).sum());
-            let drawn = targets.iter().find(|(weight, _)| {
-                rest.checked_sub((*weight).into())
+                .draw(targets.iter().map(|weighted| u64::from(weighted.weight)).sum());
+            let drawn = targets.iter().find(|weighted| {
+                rest.checked_sub(weighted.weight.into())
                     .map(|remainder| rest = remainder)
                     .is_none()
             });
@@ -340,9 +320,9 @@ impl Router<'_> {
                 self.environment
                     .note(format_args!("one of {} backends is drawn by weight", targets.len()));
             }
-            return Ok(self.expand(lookup, drawn.unwrap_or(&targets[0]).1)?.into());
+            return Ok(self.expand(lookup, drawn.unwrap_or(&targets[0]).target)?.into());
         };
-        let targets = targets.iter().map(|(_, target)| *target);
+        let targets = targets.iter().map(|weighted| weighted.target);
         let same = targets
             .clone()
             .filter(|target| TargetText::split(target).backend == TargetText::split(routed).backend);

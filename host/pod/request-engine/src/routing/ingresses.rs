@@ -2,8 +2,7 @@
 
 use std::{cell::OnceCell, cmp::Reverse, rc::Rc};
 
-use bstr::ByteSlice as _;
-use route_model::{CLOSED_BACKEND, text};
+use route_model::{CLOSED_BACKEND, CandidateText, text};
 
 use super::{DEFAULT_BACKEND, FoundRoute, Router, TargetText};
 use crate::{EngineError, Interrupt, MapName, Search, paths};
@@ -57,13 +56,9 @@ impl Router<'_> {
         let (mut route, hosts) = self.search_hosts(path, |path| paths::normalize(&paths::decode(path)), found)?;
         if route.pattern.is_none() {
             // A user-defined rule may have chosen the backend. Otherwise the first target in the map entry wins.
-            let first_claim = |line: Rc<str>| match line.as_bytes().find_byte(b'^') {
-                Some(end) => line[..end].into(),
-                None => line,
-            };
             route.target = found.map(Rc::from).or(route.target.map(first_claim));
         }
-        if let Some(line) = route.target.clone().filter(|target| target.starts_with('?')) {
+        if let Some(line) = route.target.clone().filter(|target| !CandidateText::is_target(target)) {
             route.target = Some(self.choose_in_line(&line, path)?.unwrap_or(DEFAULT_BACKEND.into()));
         }
         Ok((route, hosts))
@@ -99,7 +94,7 @@ impl Router<'_> {
             tried += 1;
         }
         // Only the host's own patterns compete with a backend that a rule of the user's has chosen.
-        let is_preset = found.is_some() && found != plain.as_ref().and_then(|plain| plain.target.split('^').next());
+        let is_preset = found.is_some() && found != plain.as_ref().map(|plain| CandidateText::first(&plain.target));
         for (number, host) in (1..).zip(&hosts[..if is_preset { 1 } else { tried }]) {
             let own = plain.as_ref().filter(|_| number == tried);
             let competitor = own.map(|route| CompetingRoute {
@@ -314,4 +309,10 @@ impl PatternCandidate {
             stem,
         })
     }
+}
+
+/// Returns the first of the targets in a map entry, without a copy if it is the only one.
+fn first_claim(line: Rc<str>) -> Rc<str> {
+    let end = CandidateText::first(&line).len();
+    if end == line.len() { line } else { line[..end].into() }
 }

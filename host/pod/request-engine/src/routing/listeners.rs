@@ -15,7 +15,7 @@
 
 use std::rc::Rc;
 
-use route_model::{Restrictions, Target, Winner};
+use route_model::{CandidateText, Restrictions, Target, Winner};
 
 use super::{
     AMBIGUOUS_BACKEND, DEFAULT_BACKEND, FoundRoute, MISDIRECTED_BACKEND, Router, TargetText,
@@ -57,7 +57,7 @@ impl Router<'_> {
         // A connection belongs to the listener of its SNI name, and may not reach another one through the Host header.
         let other_name = server_name.filter(|name| *name != self.host && *listener != *NO_LISTENER);
         let is_misdirected = other_name.map(|name| self.find_listener(socket, name)).transpose()?;
-        let target = match found.filter(|found| !found.starts_with('?') && *found != DEFAULT_BACKEND) {
+        let target = match found.filter(|found| CandidateText::is_target(found) && *found != DEFAULT_BACKEND) {
             _ if is_misdirected.is_some_and(|other| other != listener) => MISDIRECTED_BACKEND.into(),
             Some(found) => found.into(),
             None => self
