@@ -2,7 +2,7 @@
 # Builds the first-party plugins and copies each component to OUTPUT_DIR as <name>.wasm. The
 # result depends only on the sources and the Rust version.
 #
-# A plugin is a crate in one of the four groups that builds a cdylib. The others are shared libraries.
+# A plugin is a crate in one of the three groups that builds a cdylib. The others are shared libraries.
 #
 # usage: plugins/build.sh OUTPUT_DIR TARGET_DIR
 set -euo pipefail
@@ -39,7 +39,7 @@ wrapper=$(cksum <rustc-wrapper.sh)
 for module in "$output"/*.wasm; do
   compgen -G "*/$(basename "$module" .wasm)/Cargo.toml" >/dev/null || rm -f "$module"
 done
-for manifest in {filters,handlers,routing,validators}/*/Cargo.toml; do
+for manifest in {filters,handlers,validators}/*/Cargo.toml; do
   grep -q '^crate-type = .*"cdylib"' "$manifest" || continue
   plugin=$(basename "$(dirname "$manifest")")
   built="$target/wasm32-wasip2/release/${plugin//-/_}.wasm"

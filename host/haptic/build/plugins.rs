@@ -110,7 +110,7 @@ fn include(file: &Path) -> Result<String, String> {
 fn find_plugins(sources: &Path) -> Result<Vec<String>, String> {
     let is_component = |line: &str| line.starts_with("crate-type = ") && line.contains("\"cdylib\"");
     let mut names = Vec::new();
-    for group in ["filters", "handlers", "routing", "validators"] {
+    for group in ["filters", "handlers", "validators"] {
         for entry in fs::read_dir(sources.join(group)).into_iter().flatten().flatten() {
             if fs::read_to_string(entry.path().join("Cargo.toml")).is_ok_and(|text| text.lines().any(is_component)) {
                 names.push(entry.file_name().to_string_lossy().into_owned());

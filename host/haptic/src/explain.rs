@@ -8,7 +8,7 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Manifests},
     output::{self, OutputOption},
 };
-use haptic_explain::{Explainer, FaultsByBackend, RouteQuery, RouteTracer};
+use haptic_explain::{Explainer, FaultsByBackend, RouteQuery};
 use haptic_pipeline::clock::WallClock;
 
 /// Show which object and template produced a configuration line, or how a request is routed.
@@ -79,9 +79,8 @@ impl ExplainOptions {
                 serde_json::to_string_pretty(&result)?,
             )
         } else {
-            let tracer = RouteTracer::new(&offline::plugin_loader()?);
             let now = WallClock::system().timestamp();
-            let traced = explained.trace(&tracer, &request, now, &FaultsByBackend::new());
+            let traced = explained.trace(&request, now, &FaultsByBackend::new());
             let trace = &traced.result.trace;
             (
                 trace.entry.is_some() || !trace.listeners.is_empty(),

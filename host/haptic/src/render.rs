@@ -104,10 +104,7 @@ impl RenderOptions {
 
 /// Returns the route list, as JSON and as text.
 fn route_list(rendered: &Rendered, prepared: &Prepared) -> anyhow::Result<(Value, String)> {
-    let lister = haptic_pipeline::routes::RouteLister::new(
-        &offline::plugin_loader()?,
-        prepared.pipeline().validators.route_options(),
-    );
+    let lister = haptic_pipeline::routes::RouteLister::new(prepared.pipeline().validators.route_options());
     let list = lister.list(rendered, &prepared.store.snapshot(), &prepared.renderer)?;
     let text = String::from_utf8_lossy(&list.file().content).into_owned();
     let routes = text

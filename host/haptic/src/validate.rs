@@ -12,7 +12,7 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Loaded, Manifests, ignored},
     output,
 };
-use haptic_explain::{RouteList, RouteTracer};
+use haptic_explain::RouteList;
 use haptic_model::{Finding, FindingCode, Severity};
 use haptic_pipeline::{
     config_check::Cancellation,
@@ -153,7 +153,7 @@ impl ValidateOptions {
                 findings.extend(ignored_class::findings(&prepared.renderer, &snapshot, &output.rendered));
                 findings.extend(ignored::orphans(&objects, &output.rendered));
                 findings.extend(ignored::without_library(&objects));
-                let list = RouteList::build(&RouteTracer::new(&loader), &output.rendered, &snapshot, &findings);
+                let list = RouteList::build(&output.rendered, &snapshot, &findings);
                 findings.extend(routes::without_backend(&list, &output.rendered));
                 closed_routes = list.error.is_none().then(|| routes::count_closed(&list));
                 findings

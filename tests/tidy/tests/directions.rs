@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 38] = [
+const HOST_CRATES: [(&str, &[&str], &str); 39] = [
     (
         "haptic-api",
         &["haptic-model"],
@@ -36,6 +36,11 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
         "haptic-translator",
         &["haptic-model"],
         "the translator reads and declares only through a model trait",
+    ),
+    (
+        "haptic-route-reader",
+        &["haptic-model"],
+        "the formats of the libraries' maps are read through a trait, and stay out of the pipeline",
     ),
     (
         "haptic-wasm-engine",
@@ -197,8 +202,8 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
             "haptic-config",
             "haptic-model",
             "haptic-pipeline",
-            "haptic-plugin-loader",
             "haptic-render",
+            "haptic-route-reader",
             "haptic-store",
         ],
         "an explanation only reads a render, in the controller and offline",
@@ -217,6 +222,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
             "haptic-plugin-loader",
             "haptic-render",
             "haptic-request-api",
+            "haptic-route-reader",
             "haptic-store",
         ],
         "the pipeline also runs offline, so it has no event bus and no Kubernetes client",
@@ -289,7 +295,6 @@ const HOST_CRATES: [(&str, &[&str], &str); 38] = [
         &[
             "haptic-admission",
             "haptic-config",
-            "haptic-explain",
             "haptic-plugin-loader",
             "haptic-status",
             "haptic-admin",

@@ -24,8 +24,8 @@ use crate::{
 
 /// A renderer of the input in any state of the migration.
 pub trait ClusterSimulator {
-    /// Renders a state, and returns the effects of the inputs for `haptic_explain_effects`. The requests of one batch
-    /// share their lookups.
+    /// Renders a state, and returns the effects of the requests. Each is an `EffectsRequest` of the crate `explain`,
+    /// and those of one batch share their lookups.
     fn observe(&mut self, state: &MigrationState<'_>, batches: Vec<Vec<Value>>) -> anyhow::Result<SimulationResult>;
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct PreviewRenderer {
     /// The RoutePolicies of the selected Ingresses.
     pub(crate) policies: Vec<Arc<RawObject>>,
     pub(crate) placeholders: Placeholders,
-    pub(crate) loader: PluginLoader,
+    loader: PluginLoader,
 }
 
 pub(crate) struct PreviewRender {

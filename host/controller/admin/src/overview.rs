@@ -26,7 +26,7 @@ use std::{
     },
 };
 
-use haptic_explain::{CurrentFacts, Explainer, FaultsByBackend, RouteTracer};
+use haptic_explain::{CurrentFacts, Explainer, FaultsByBackend};
 use haptic_kubernetes::{Leadership, States};
 use haptic_model::Finding;
 use haptic_pipeline::{
@@ -73,7 +73,6 @@ pub struct ProcessInfo {
     pub plugins: watch::Receiver<Arc<Vec<PluginState>>>,
     /// `None` in standalone mode, where the configuration's state comes from events.
     pub config_state: Option<watch::Receiver<Arc<ConfigState>>>,
-    pub tracer: RouteTracer,
 }
 
 /// Information about the active iteration.
@@ -250,8 +249,7 @@ impl Overview {
 
     /// Runs `query` on the deployed render, or else on the newest one. Returns `None` if nothing has been rendered yet.
     /// This can be slow for a large configuration.
-    pub fn explain<T>(&self, query: impl FnOnce(Explainer<'_>, &RouteTracer) -> T) -> Option<T> {
-        let process = self.0.process.read().clone()?;
+    pub fn explain<T>(&self, query: impl FnOnce(Explainer<'_>) -> T) -> Option<T> {
         let iteration = self.0.iteration.read().clone()?;
         let render = self.0.record.lock().searchable_render(is_leader(Some(&iteration)))?;
         let compiled = iteration.compiled.get();
@@ -261,7 +259,7 @@ impl Overview {
             renderer: &compiled.pipeline.renderer,
             sources: &compiled.sources,
         };
-        Some(query(explainer, &process.tracer))
+        Some(query(explainer))
     }
 
     /// Returns `None` before [`Self::init`].
@@ -279,7 +277,7 @@ impl Overview {
         } else {
             Vec::new()
         };
-        let list = self.0.routes.get(&render, &process.tracer, || {
+        let list = self.0.routes.get(&render, || {
             self.0.lists_built.fetch_add(1, Ordering::Relaxed);
         });
         let facts = CurrentFacts {

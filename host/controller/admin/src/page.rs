@@ -284,9 +284,9 @@ impl Search {
         let Some(now) = overview.now() else {
             return Ok(None);
         };
-        Ok(overview.explain(|explained: Explainer<'_>, tracer| SearchResults {
+        Ok(overview.explain(|explained: Explainer<'_>| SearchResults {
             lines: search_line.then(|| explained.lines(&search.line)),
-            route: search_route.then(|| explained.trace(tracer, &request, now, faults)),
+            route: search_route.then(|| explained.trace(&request, now, faults)),
         }))
     }
 }

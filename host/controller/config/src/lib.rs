@@ -46,7 +46,6 @@ pub use check_budget::ConfigCheckBudget;
 pub use locate::TemplateSources;
 pub use merge::merge_values;
 pub use private::{Access, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS};
-pub use requirements::builtin_plugin;
 pub use settings::{AddressList, Pacing, PipelineSettings, Reporting};
 
 /// The test whose fixtures and assertions are added to every other test. Layers extend it instead of replacing it.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_api::{FieldError, HAProxyTemplateConfigSpec, HAProxyTemplateLibrarySpec, Requirements, yaml::Step};
-use haptic_model::{Finding, SourceLocation};
+use haptic_model::Finding;
 use haptic_store::{RawObject, config_error};
 use serde_json::json;
 
@@ -46,7 +46,7 @@ impl Dependencies {
             plugins.extend(
                 names
                     .filter(|name| loaded.insert(name))
-                    .map(|name| builtin_plugin(name, Some(raw))),
+                    .map(|name| builtin_plugin(name, raw)),
             );
         }
         plugins
@@ -101,7 +101,7 @@ fn missing(library: &RawObject, field: &str, name: &str) -> Finding {
 }
 
 /// Returns a built-in plugin. Its errors point to the `library` that requires it.
-pub fn builtin_plugin(name: &str, library: Option<&RawObject>) -> NamedPlugin {
+fn builtin_plugin(name: &str, library: &RawObject) -> NamedPlugin {
     // One call may handle a whole object, so the limits are above the defaults.
     let spec =
         json!({ "module": { "builtin": { "name": name } }, "limits": { "timeout": "2s", "outputBytes": "16Mi" } });
@@ -109,18 +109,7 @@ pub fn builtin_plugin(name: &str, library: Option<&RawObject>) -> NamedPlugin {
     let metadata = json!({ "name": format!("builtin:{name}") });
     let value =
         json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin", "metadata": metadata, "spec": spec });
-    let (namespace, source) = library.map_or(
-        (
-            "default",
-            SourceLocation {
-                file: "".into(),
-                line: 0,
-                column: 0,
-            },
-        ),
-        |raw| (&*raw.namespace, raw.source.clone()),
-    );
-    let raw = RawObject::new(&value, namespace, source).expect("the manifest has a name");
+    let raw = RawObject::new(&value, &library.namespace, library.source.clone()).expect("the manifest has a name");
     let plugin = serde_json::from_value(value).expect("the manifest is valid");
     NamedPlugin {
         plugin,

@@ -36,7 +36,6 @@ use haptic_admin::{
     overview::{ProcessInfo, RouteMetrics},
 };
 use haptic_certificates::{CertificateIssuer, CertificateMetrics, CertificateSettings, Keys};
-use haptic_explain::RouteTracer;
 use haptic_haproxy::config_check::ConfigChecker;
 use haptic_kubernetes::{Api, Jitter, SourceSettings, WatchTaskFailed};
 use haptic_model::translation::Translator;
@@ -204,7 +203,6 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         manifests: findings.clone(),
         plugins: gate.plugins.subscribe(),
         config_state: Some(config_state.subscribe()),
-        tracer: RouteTracer::new(&gate.loader),
     });
     let observers = Observers {
         clock: options.clock.clone(),

@@ -19,7 +19,6 @@ use haptic_admin::{
     DebugState, Health, SharedRegistry,
     overview::{IterationInfo, ProcessInfo, RouteMetrics},
 };
-use haptic_explain::RouteTracer;
 use haptic_haproxy::config_check::ConfigChecker;
 use haptic_model::translation::Translator;
 use haptic_model::{Finding, MinorVersion};
@@ -178,7 +177,6 @@ pub async fn run_standalone(
         manifests: findings.subscribe(),
         plugins: gate.plugins.subscribe(),
         config_state: None,
-        tracer: RouteTracer::new(&gate.loader),
     });
     let health = options.health.iteration(ITERATION);
     let rejected = |errors: &[Finding]| {

@@ -1,58 +1,71 @@
 //! Lists all that happens to requests, so that renders can be compared.
 
-use std::collections::{HashMap, hash_map::Entry};
+use std::{
+    cell::RefCell,
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
-use haptic_model::Digest;
-use haptic_pipeline::lookups::{Lookups, call_with_lookups};
-use haptic_plugin_loader::{BuiltinError, BuiltinPlugin};
+use haptic_model::{BackendRecord, BindRecord, Digest, Framer};
+use haptic_pipeline::lookups::Lookups;
+use haptic_route_reader::{EntryMatch, FoundEntry, ReadError, RenderSource, read_bounded};
 use serde_json::Value;
 
-use super::{Explainer, RouteTracer};
+use crate::{Effects, EffectsRequest, Explainer, trace};
 
 /// The results of earlier renders, by the digest of their batch of requests.
 ///
-/// The plugin is pure, so a result holds in every render in which its lookups find the same.
+/// The engine is pure, so a result holds in every render in which its lookups find the same.
 #[derive(Default)]
 pub struct EffectCache(HashMap<Digest, Vec<RecordedBatch>>);
 
-/// The lists are JSON text, because parsed trees would take ten times the memory.
 struct RecordedBatch {
-    queries: String,
-    /// The digest of the queries with their results.
-    found: Digest,
-    effects: String,
+    queries: Vec<Query>,
+    /// The digest of their results. `None` if the effects cannot be reused.
+    found: Option<Digest>,
+    effects: Vec<Effects>,
 }
 
-/// The lookups in one render. Each runs once, because some search the whole configuration.
-struct CachedLookups<'a> {
-    lookups: Lookups<'a>,
-    results: HashMap<String, Value>,
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Query {
+    Entries {
+        map: String,
+        by: EntryMatch,
+        text: String,
+    },
+    ConfigContains(String),
+    Setting(String),
+    /// A lookup that the engine does not make, and whose result is therefore not compared.
+    Other,
+}
+
+/// A render that records the lookups in it.
+struct Recorder<'a> {
+    source: &'a dyn RenderSource,
+    queries: RefCell<BTreeSet<Query>>,
 }
 
 // === impl Explainer ===
 
 impl Explainer<'_> {
-    /// Returns the effects of each request. Unlike a trace, they can contain credentials. The requests of a batch share
-    /// their lookups, so a few for the same host are the quickest.
+    /// Returns the effects of each request. Unlike a trace, they can contain credentials. The requests of a batch are
+    /// reused together, so a few for the same host are the quickest.
     pub fn effects(
         &self,
-        RouteTracer(plugin): &RouteTracer,
-        batches: Vec<Vec<Value>>,
+        batches: Vec<Vec<EffectsRequest>>,
         cache: &mut EffectCache,
-    ) -> Result<Vec<Value>, BuiltinError> {
-        let lookups = Lookups::new(plugin, self.rendered).with_settings(self.renderer);
-        let mut lookups = CachedLookups {
-            lookups,
-            results: HashMap::new(),
-        };
+    ) -> Result<Vec<Effects>, ReadError> {
+        let lookups = Lookups::new(self.rendered).with_settings(self.renderer);
+
         let mut effects = Vec::new();
         for batch in batches {
-            let earlier = cache.0.entry(digest(&batch)).or_default();
-            if let Some(recorded) = earlier.iter().rev().find(|recorded| recorded.is_current(&mut lookups)) {
-                effects.extend(decode(&recorded.effects));
+            let requests = serde_json::to_string(&batch).expect("a request can be encoded");
+            let earlier = cache.0.entry(Digest::compute(requests.as_bytes())).or_default();
+            if let Some(recorded) = earlier.iter().rev().find(|recorded| recorded.is_current(&lookups)) {
+                effects.extend_from_slice(&recorded.effects);
             } else {
-                let recorded = RecordedBatch::run(plugin, batch, &mut lookups)?;
-                effects.extend(decode(&recorded.effects));
+                let recorded = RecordedBatch::run(batch, &lookups)?;
+                effects.extend_from_slice(&recorded.effects);
                 earlier.push(recorded);
             }
         }
@@ -64,7 +77,7 @@ impl Explainer<'_> {
 
 #[cfg(test)]
 impl EffectCache {
-    /// Returns the number of batches that the plugin has run.
+    /// Returns the number of batches that the engine has run.
     pub(crate) fn run_count(&self) -> usize {
         self.0.values().map(Vec::len).sum()
     }
@@ -73,67 +86,99 @@ impl EffectCache {
 // === impl RecordedBatch ===
 
 impl RecordedBatch {
-    fn run(plugin: &BuiltinPlugin, batch: Vec<Value>, lookups: &mut CachedLookups<'_>) -> Result<Self, BuiltinError> {
-        let mut session = plugin.session()?;
-        let mut found = Vec::new();
+    fn run(batch: Vec<EffectsRequest>, source: &dyn RenderSource) -> Result<Self, ReadError> {
+        let recorder = Recorder {
+            source,
+            queries: RefCell::default(),
+        };
+
         let mut effects = Vec::new();
-        for probe in batch {
-            let look_up = |query: &Value| lookups.look_up(query);
-            effects.push(call_with_lookups(
-                &mut session,
-                "haptic_explain_effects",
-                probe,
-                &mut found,
-                look_up,
-            )?);
+        for request in batch {
+            effects.push(read_bounded(&recorder, |render| trace::effects::list(render, request))?);
         }
-        let queries: Vec<_> = found.iter().map(|pair| pair[0].clone()).collect();
+
+        let queries: Vec<_> = recorder.queries.into_inner().into_iter().collect();
         Ok(Self {
-            queries: encode(&queries),
-            found: digest(&found),
-            effects: encode(&effects),
+            found: digest_results(&queries, source),
+            queries,
+            effects,
         })
     }
 
-    fn is_current(&self, lookups: &mut CachedLookups<'_>) -> bool {
-        let with_result = |query: Value| lookups.look_up(&query).map(|result| Value::Array(vec![query, result]));
-        let found: Result<Vec<_>, _> = decode(&self.queries).into_iter().map(with_result).collect();
-        found.is_ok_and(|found| digest(&found) == self.found)
+    fn is_current(&self, source: &dyn RenderSource) -> bool {
+        self.found.is_some() && digest_results(&self.queries, source) == self.found
     }
 }
 
-// === impl CachedLookups ===
+/// The digest omits the lines of entries. Only a trace shows them, and any other host's routes can change them.
+fn digest_results(queries: &[Query], source: &dyn RenderSource) -> Option<Digest> {
+    let mut framer = Framer::default();
+    for query in queries {
+        match query {
+            Query::Entries { map, by, text } => {
+                let entries = source.entries(map, *by, text);
+                framer.field(entries.len().to_be_bytes());
+                for entry in entries {
+                    framer.field(entry.key).field(entry.value);
+                }
+            }
+            Query::ConfigContains(text) => {
+                framer.field([u8::from(source.config_contains(text))]);
+            }
+            Query::Setting(name) => {
+                framer.field(source.setting(name).to_string());
+            }
+            Query::Other => return None,
+        }
+    }
+    Some(framer.finish())
+}
 
-impl CachedLookups<'_> {
-    fn look_up(&mut self, query: &Value) -> Result<Value, BuiltinError> {
-        Ok(match self.results.entry(query.to_string()) {
-            Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(slot) => slot.insert(without_lines(self.lookups.look_up(query)?)).clone(),
-        })
+// === impl Recorder ===
+
+impl<'a> Recorder<'a> {
+    fn record(&self, query: Query) -> &'a dyn RenderSource {
+        self.queries.borrow_mut().insert(query);
+        self.source
     }
 }
 
-/// Sets the line of each map entry to 0. Only a trace shows it, and any other host's routes can change it.
-fn without_lines(mut result: Value) -> Value {
-    for line in result
-        .as_array_mut()
-        .into_iter()
-        .flatten()
-        .filter_map(|entry| entry.get_mut("line"))
-    {
-        *line = 0.into();
+impl RenderSource for Recorder<'_> {
+    fn has_map(&self, map: &str) -> bool {
+        self.record(Query::Other).has_map(map)
     }
-    result
-}
 
-fn digest(values: &[Value]) -> Digest {
-    Digest::compute(encode(values).as_bytes())
-}
+    fn has_entries(&self, map: &str) -> bool {
+        self.record(Query::Other).has_entries(map)
+    }
 
-fn encode(values: &[Value]) -> String {
-    serde_json::to_string(values).expect("JSON values can be encoded")
-}
+    fn entries(&self, map: &str, by: EntryMatch, text: &str) -> Vec<FoundEntry> {
+        let query = Query::Entries {
+            map: map.to_owned(),
+            by,
+            text: text.to_owned(),
+        };
+        self.record(query).entries(map, by, text)
+    }
 
-fn decode(text: &str) -> Vec<Value> {
-    serde_json::from_str(text).expect("`encode` wrote the text")
+    fn backend(&self, name: &str) -> Option<Arc<BackendRecord>> {
+        self.record(Query::Other).backend(name)
+    }
+
+    fn binds(&self) -> &[BindRecord] {
+        self.record(Query::Other).binds()
+    }
+
+    fn config_contains(&self, text: &str) -> bool {
+        self.record(Query::ConfigContains(text.to_owned()))
+            .config_contains(text)
+    }
+
+    fn setting(&self, name: &str) -> Value {
+        self.record(Query::Setting(name.to_owned())).setting(name)
+    }
+
+    fn field_by_object(&self, kind: &str, path: &[&str]) -> Vec<(String, String)> {
+        self.record(Query::Other).field_by_object(kind, path)
+    }
 }

@@ -15,6 +15,7 @@ mod own_rules;
 mod query;
 mod route;
 mod text;
+mod trace;
 
 use haptic_config::TemplateSources;
 use haptic_model::Rendered;
@@ -30,7 +31,8 @@ pub use list::{
 };
 pub use origin::{LineOrigin, TemplateLine};
 pub use query::{InvalidRequest, RouteQuery};
-pub use route::{Action, Decision, RouteResult, RouteTracer};
+pub use route::{Action, Decision, RouteResult};
+pub use trace::effects::{Effects, EffectsRequest};
 
 /// A render together with its inputs.
 #[derive(Clone, Copy)]

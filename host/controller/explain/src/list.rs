@@ -1,10 +1,13 @@
-//! The searchable list of a render's routes. The plugin `explain` reads them from the maps.
+//! The searchable list of a render's routes. The crate `route-reader` reads them from the maps.
 
 mod classes;
 mod closed;
 mod inputs;
+mod labels;
 mod read;
+mod rows;
 mod search;
+mod skipped;
 mod state;
 mod traced;
 
@@ -17,7 +20,7 @@ use haptic_model::{Finding, ObjectRef, Rendered};
 use haptic_pipeline::lookups::certificates::Certificates;
 pub use haptic_pipeline::lookups::certificates::RouteCertificate;
 use haptic_store::Snapshot;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use self::{classes::MissingClass, inputs::Inputs, read::Reader};
 pub use self::{
@@ -29,13 +32,12 @@ pub use self::{
     },
     traced::{TracedRequest, TracedRoute},
 };
-use crate::RouteTracer;
 
-/// The routes of one render, sorted by host and path. Building it reads every route through the plugin. It has nothing
-/// that depends on endpoints or on the time.
+/// The routes of one render, sorted by host and path. Building it reads every route. It has nothing that
+/// depends on endpoints or on the time.
 #[derive(Default)]
 pub struct RouteList {
-    /// `None` if the plugin has failed.
+    /// `None` unless the list has all routes of a render.
     inputs: Option<Inputs>,
     /// Each route with the lower-case text that a search compares.
     routes: Vec<(ListedRoute, String)>,
@@ -50,7 +52,7 @@ pub struct RouteList {
     pub error: Option<String>,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct ListedRoute {
     /// Empty for any host.
     pub host: String,
@@ -61,20 +63,18 @@ pub struct ListedRoute {
     /// `None` on the HTTP and HTTPS ports.
     pub listener: Option<String>,
     /// The subjects of the tests that a request must pass, such as `header x-canary`.
-    #[serde(default)]
     pub conditions: Vec<String>,
     /// The state as far as the maps determine it. [`RouteList::status`] returns the whole state.
-    #[serde(rename = "state", skip_serializing)]
+    #[serde(skip)]
     declared_state: RouteState,
-    #[serde(default)]
     pub policies: Vec<String>,
-    #[serde(skip_serializing)]
+    #[serde(skip)]
     pub targets: Vec<ListedTarget>,
     /// The backends of its authentication services.
-    #[serde(default, skip_serializing)]
+    #[serde(skip)]
     dependencies: Vec<ListedTarget>,
     /// The start of the paths that it can match. `None` if it matches only `path`.
-    #[serde(skip_serializing)]
+    #[serde(skip)]
     prefix: Option<String>,
     /// Set if that is why the object has no route.
     #[serde(skip)]
@@ -82,20 +82,19 @@ pub struct ListedRoute {
     /// `None` if the route belongs to no single object.
     #[serde(skip)]
     pub object: Option<ObjectRef>,
-    #[serde(skip_deserializing)]
     pub certificate: Option<RouteCertificate>,
     /// The crt-lists and the default certificate of its bind.
-    #[serde(skip_serializing)]
+    #[serde(skip)]
     certificates: Vec<String>,
     /// The number of its map entry, if it has one.
-    #[serde(skip_serializing)]
+    #[serde(skip)]
     entry: usize,
     /// Whether it takes all requests that reach its part.
-    #[serde(skip_serializing)]
+    #[serde(skip)]
     is_final: bool,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct ListedTarget {
     pub backend: Option<String>,
     /// The Service behind the backend, as `NAMESPACE/NAME`, if the backend's name has it.
@@ -105,10 +104,10 @@ pub struct ListedTarget {
     pub status: Option<u64>,
     pub weight: Option<u64>,
     /// Further backends that take requests in its place.
-    #[serde(default, skip_serializing)]
+    #[serde(skip)]
     pub copies: Vec<String>,
     /// Whether the route responds to all requests before they reach the backend.
-    #[serde(skip_serializing)]
+    #[serde(skip)]
     pub is_bypassed: bool,
 }
 
@@ -140,14 +139,13 @@ impl ListedTarget {
 
 impl RouteList {
     /// Lists the routes, and the hosts that objects with `findings` or without a class name without effect. This blocks.
-    pub fn build(tracer: &RouteTracer, rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
+    pub fn build(rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
         let mut list = Self::with_findings(findings);
-        let mut reader = Reader::new(tracer, rendered);
-        if let Some(sources) = reader.sources() {
-            let inputs = Inputs::new(rendered, snapshot, findings, sources.classes.clone());
-            list.add(reader.read_all(sources, &inputs, &list.findings), rendered);
-            list.inputs = Some(inputs);
-        }
+        let inputs = Inputs::new(rendered, snapshot, findings);
+
+        let mut reader = Reader::new(rendered);
+        list.add(reader.read_all(&inputs, &list.findings), rendered);
+        list.inputs = Some(inputs);
         list.error = reader.error;
         list
     }
@@ -155,7 +153,7 @@ impl RouteList {
     /// Returns whether another render has the same list, as it does after a change of endpoints.
     pub fn is_current(&self, rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> bool {
         let Some(inputs) = &self.inputs else { return false };
-        *inputs == Inputs::new(rendered, snapshot, findings, inputs.classes.clone())
+        *inputs == Inputs::new(rendered, snapshot, findings)
     }
 
     pub fn total(&self) -> usize {

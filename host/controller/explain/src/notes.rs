@@ -1,12 +1,13 @@
 //! Finds the reasons why a route is closed, or why an object that names a host has no effect.
 
+mod ignored;
+
 use std::collections::BTreeSet;
 
 use haptic_model::{ObjectRef, Severity};
 use haptic_pipeline::lookups::field;
-use haptic_plugin_loader::{BuiltinError, BuiltinPlugin};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::Explainer;
 
@@ -26,12 +27,7 @@ pub struct Note {
 
 impl Explainer<'_> {
     /// Returns the notes on the objects of the matching entries, and then on those whose `spec` has one of the `names`.
-    pub(crate) fn notes(
-        &self,
-        plugin: &BuiltinPlugin,
-        matching: &BTreeSet<&ObjectRef>,
-        names: &[String],
-    ) -> Result<Vec<Note>, BuiltinError> {
+    pub(crate) fn notes(&self, matching: &BTreeSet<&ObjectRef>, names: &[String]) -> Vec<Note> {
         let objects = self
             .snapshot
             .resources()
@@ -67,12 +63,11 @@ impl Explainer<'_> {
             hint: finding.hint.clone(),
         });
         let mut notes: Vec<_> = notes.collect();
-        let ignored = objects.iter().filter(|object| !explained.contains(object.reference()));
-        for object in ignored.take(MAX_NOTES - notes.len()) {
+        let unexplained = objects.iter().filter(|object| !explained.contains(object.reference()));
+        for object in unexplained.take(MAX_NOTES - notes.len()) {
             let spec = field(object, &["spec"]);
             let annotations = field(object, &["metadata", "annotations"]);
-            let input = json!({ "kind": &*object.reference().kind, "spec": spec, "annotations": annotations });
-            if let Some(message) = plugin.call("haptic_explain_ignored", &input)? {
+            if let Some(message) = ignored::reason(&object.reference().kind, &spec, &annotations) {
                 notes.push(Note {
                     kind: "ignored",
                     object: object.reference().to_string(),
@@ -81,7 +76,7 @@ impl Explainer<'_> {
                 });
             }
         }
-        Ok(notes)
+        notes
     }
 }
 

@@ -2,26 +2,27 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// An address for documentation, which stands for a client on the internet.
 const DEFAULT_CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1));
 
 /// A request as a client sends it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RouteQuery {
-    method: String,
-    is_https: bool,
+    pub(crate) method: String,
+    pub(crate) is_https: bool,
     /// The value of the `Host` header.
-    authority: String,
+    pub(crate) authority: String,
     /// The host in the form that HAProxy matches on.
     pub(crate) host: String,
     pub(crate) path: String,
     /// Empty, or the query with its `?`.
-    query: String,
-    headers: Vec<(String, String)>,
-    client: IpAddr,
+    pub(crate) query: String,
+    /// The names are in lower case.
+    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) client: IpAddr,
 }
 
 /// An invalid part of a request. No message repeats a header, because it may be a credential.

@@ -1,17 +1,16 @@
-//! Traces a request through the built-in plugin `explain`, which knows the map formats of the bundled libraries.
+//! The result of tracing a request, with the objects and templates behind it.
 
 use std::collections::BTreeSet;
 
-use haptic_model::{ObjectRef, PlanId};
+use haptic_model::{BackendRecord, ObjectRef, PlanId, ProxyMode};
 use haptic_pipeline::{lookups::Lookups, redact::redacted_value};
-use haptic_plugin_loader::{BuiltinPlugin, PluginLoader};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use haptic_route_reader::{FoundEntry, read_bounded};
+use serde::Serialize;
 
-use crate::{Explainer, LineOrigin, RouteQuery, TemplateLine, notes::Note};
+use crate::{Explainer, LineOrigin, RouteQuery, TemplateLine, notes::Note, trace};
 
-/// The plugin `explain`.
-pub struct RouteTracer(pub(crate) BuiltinPlugin);
+/// Maximum number of servers listed for a backend.
+const MAX_SERVERS: usize = 50;
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -28,15 +27,15 @@ pub struct RouteResult {
     pub own_rules: Vec<TemplateLine>,
 }
 
-/// The plugin's result.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// The way of a request through the maps.
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Trace {
     pub path: String,
     /// The result in one sentence.
     pub summary: String,
     /// The names under which objects can claim the host.
     #[serde(skip_serializing)]
-    names: Vec<String>,
+    pub(crate) names: Vec<String>,
     /// The map lookups in order, up to the match.
     pub tried: Vec<Lookup>,
     /// The matching map entry.
@@ -62,7 +61,7 @@ pub struct Trace {
 }
 
 /// What the request engine does with the request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Decision {
     pub steps: Vec<String>,
     /// The name that the library gave the route.
@@ -72,9 +71,12 @@ pub struct Decision {
     pub action: Action,
     /// The action in words.
     pub summary: String,
+    /// Whether another object of the route's namespace has closed the path.
+    #[serde(skip)]
+    pub(crate) is_closed_by_namespace: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "action", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Action {
     Forward {
@@ -94,7 +96,7 @@ pub enum Action {
     Close,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Lookup {
     pub map: String,
     /// The key that was looked up.
@@ -104,7 +106,7 @@ pub struct Lookup {
 }
 
 /// The kind of match that a map lookup uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum MatchKind {
     Exact,
@@ -117,7 +119,7 @@ pub enum MatchKind {
     Pattern,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RouteEntry {
     pub map: String,
     /// 1-based.
@@ -125,19 +127,24 @@ pub struct RouteEntry {
     pub key: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub value: String,
-    #[serde(flatten, skip_deserializing)]
+    #[serde(flatten)]
     pub author: LineOrigin,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RouteBackend {
     pub name: String,
     /// The first servers of `total`.
     pub servers: Vec<RouteServer>,
     pub total: usize,
+    /// The number of servers that are not disabled.
+    #[serde(skip)]
+    pub(crate) enabled: usize,
+    #[serde(skip)]
+    pub(crate) is_tcp: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RouteServer {
     pub name: String,
     /// The address and port.
@@ -147,7 +154,7 @@ pub struct RouteServer {
 }
 
 /// The routes of one listener that can match a request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ListenerRoutes {
     pub listener: String,
     /// The name of the bind, without its prefix.
@@ -158,19 +165,23 @@ pub struct ListenerRoutes {
     pub decision: Option<Decision>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Candidate {
     /// The name that the library gave the route.
     pub route: String,
     /// The tests that a request must pass, such as `header x-canary equals ***`.
     pub conditions: Vec<String>,
-    pub targets: Vec<Target>,
+    /// Empty if the candidate only points to a pattern in another entry.
+    pub targets: Vec<CandidateTarget>,
     /// The map entry. Its object is the first of those that share it.
     pub entry: RouteEntry,
+    /// The regular expression that the path must match.
+    #[serde(skip)]
+    pub(crate) pattern: Option<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct CandidateTarget {
     pub name: String,
     pub weight: u32,
     /// The filter parameters. Header edits are only named, because their values may be credentials.
@@ -182,36 +193,57 @@ pub struct Target {
     pub backend: Option<RouteBackend>,
 }
 
-// === impl RouteTracer ===
+// === impl RouteEntry ===
 
-impl RouteTracer {
-    pub fn new(loader: &PluginLoader) -> Self {
-        Self(loader.builtin("explain"))
+impl From<FoundEntry> for RouteEntry {
+    fn from(FoundEntry { map, line, key, value }: FoundEntry) -> Self {
+        Self {
+            map,
+            line,
+            key,
+            value,
+            author: LineOrigin::default(),
+        }
+    }
+}
+
+// === impl RouteBackend ===
+
+impl RouteBackend {
+    pub(crate) fn from_record(record: &BackendRecord) -> Self {
+        let servers = record.servers.iter().take(MAX_SERVERS).map(|server| RouteServer {
+            name: server.name.to_string(),
+            address: format!("{}:{}", server.address, server.port),
+            weight: server.weight,
+            disabled: server.disabled,
+        });
+
+        Self {
+            name: record.name.to_string(),
+            servers: servers.collect(),
+            total: record.servers.len(),
+            enabled: record.servers.iter().filter(|server| !server.disabled).count(),
+            is_tcp: matches!(record.mode, ProxyMode::Tcp),
+        }
     }
 }
 
 // === impl Explainer ===
 
 impl Explainer<'_> {
-    /// Traces a request. If the plugin fails, the summary has its error.
-    pub fn route(&self, RouteTracer(plugin): &RouteTracer, query: &RouteQuery) -> RouteResult {
-        let mut lookups = Lookups::new(plugin, self.rendered).with_settings(self.renderer);
-        let traced = lookups.call("haptic_explain_request", json!(query));
-        let traced = traced.and_then(|mut trace: Trace| {
-            let objects = self.add_authors(&mut trace);
-            Ok((self.notes(plugin, &objects, &trace.names)?, trace))
+    /// Traces a request. If that fails, the summary has the error.
+    pub fn route(&self, query: &RouteQuery) -> RouteResult {
+        let lookups = Lookups::new(self.rendered).with_settings(self.renderer);
+        let traced = read_bounded(&lookups, |render| trace::follow(render, query.clone()));
+        let mut trace = traced.unwrap_or_else(|error| Trace {
+            path: query.path.clone(),
+            summary: format!("cannot be traced: {error}"),
+            ..Trace::default()
         });
-        let (notes, trace) = traced.unwrap_or_else(|error| {
-            let summary = format!("cannot be traced: {error}");
-            (
-                Vec::new(),
-                Trace {
-                    path: query.path.clone(),
-                    summary,
-                    ..Trace::default()
-                },
-            )
-        });
+
+        let objects = self.add_authors(&mut trace);
+        let notes = self.notes(&objects, &trace.names);
+
         RouteResult {
             host: query.host.clone(),
             plan: self.rendered.plan.id,

@@ -22,7 +22,6 @@ struct Fixture {
     snapshot: Arc<Snapshot>,
     renderer: Renderer,
     sources: TemplateSources,
-    tracer: RouteTracer,
 }
 
 const CONFIG: &str = r#"
@@ -137,7 +136,6 @@ impl Fixture {
             snapshot,
             renderer,
             sources: candidate.sources,
-            tracer: RouteTracer::new(&LOADER),
         }
     }
 
@@ -172,7 +170,7 @@ impl Fixture {
     }
 
     fn result(&self, host: &str, path: &str) -> RouteResult {
-        self.explainer().route(&self.tracer, &RouteQuery::new(host, path))
+        self.explainer().route(&RouteQuery::new(host, path))
     }
 }
 
@@ -569,9 +567,27 @@ fn effects_are_reused_until_a_lookup_of_the_request_changes() {
         let fixture = Fixture::new(CONFIG, &format!("{OBJECTS}{}{next}", routes()));
         let effects = fixture
             .explainer()
-            .effects(&fixture.tracer, vec![vec![probe.clone()]], &mut cache)
+            .effects(vec![vec![serde_json::from_value(probe.clone()).unwrap()]], &mut cache)
             .unwrap();
-        assert_eq!(effects[0]["backend"], format!("shop_{backend}"), "{host}");
+        assert_eq!(
+            serde_json::json!(effects[0])["backend"],
+            format!("shop_{backend}"),
+            "{host}"
+        );
         assert_eq!(cache.run_count(), runs, "{host}");
     }
+}
+
+#[test]
+fn a_configuration_that_names_the_built_in_plugin_explain_loads() {
+    let plugin = "---\napiVersion: haptic.rs/v1alpha1\nkind: HAProxyPlugin\nmetadata: {name: explain, namespace: default}\n\
+                  spec: {module: {builtin: {name: explain}}}\n";
+    let config = CONFIG.replace(
+        "  templateSnippets:",
+        "  plugins: [{name: explain}]\n  templateSnippets:",
+    );
+
+    let fixture = Fixture::new(&format!("{config}{plugin}"), &format!("{OBJECTS}{}", routes()));
+
+    assert!(fixture.route("shop.example", "/").entry.is_some());
 }

@@ -1,19 +1,32 @@
 //! Traces a request, and summarizes the result.
+//!
+//! A trace runs the crate `request-engine`, as HAProxy does. `frontend.rs` mirrors what the libraries pass to the
+//! engine, so change them together.
 
-use crate::translation::Translation;
+mod decision;
+pub(crate) mod effects;
+mod environment;
+mod frontend;
+mod patterns;
+mod pcre;
+mod tables;
+#[cfg(test)]
+mod tests;
+mod words;
+
+use haptic_route_reader::{PATH_MAPS, RenderLookups, display::distinct};
 use request_engine::{FoundRoute, host_names};
-use route_model::{CLOSED_BACKEND, Target};
-use serde::Serialize;
+use route_model::{CLOSED_BACKEND, CandidateText, Target};
 
+use self::{
+    decision::{EngineRun, Protocol, Socket},
+    environment::TriedLookup,
+    frontend::Frontend,
+    tables::{GatewayPort, find_backend},
+};
 use crate::{
-    decision::{Action, Decision, EngineRun, Protocol, Socket},
-    environment::Lookup,
-    frontend::{Frontend, SentRequest},
-    list::PATH_MAPS,
-    patterns,
-    render::{Backend, MapEntry, RenderLookups},
-    tables::{self, GatewayPort, ListenerRoutes},
-    words,
+    RouteQuery,
+    route::{Action, Decision, ListenerRoutes, Trace},
 };
 
 const CLOSED: &str = "is closed with 403, because a route of this namespace cannot enforce its access control";
@@ -22,37 +35,19 @@ const PATTERN: &str = "is the regular expression of a route; enter a path that i
 const NO_MAPS: &str = "this configuration has none of the route maps of the `base` library and uses its own routing \
                        rules; search for them by text";
 
-#[derive(Default, Serialize)]
-pub(crate) struct Trace {
-    path: String,
-    summary: String,
-    /// The names under which objects can claim the host.
-    names: Vec<String>,
-    tried: Vec<Lookup>,
-    entry: Option<MapEntry>,
-    pattern: Option<String>,
-    policies: Vec<String>,
-    backend: Option<Backend>,
-    /// The port in the host, if only a Gateway listens on it.
-    port: Option<u16>,
-    /// The decision on `port`, or else on the ports of the Ingresses. `None` if only listeners have routes.
-    decision: Option<Decision>,
-    listeners: Vec<ListenerRoutes>,
-}
-
-pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> crate::translation::Result<Trace> {
-    let render = &mut RenderLookups(translation);
-    let has_maps = PATH_MAPS.map(|map| render.has_map(map)).contains(&true);
-    let frontend = Frontend::new(render, request)?;
+/// Follows a request through the maps. Its entries have no authors yet, and their values are not redacted.
+pub(crate) fn follow(render: &mut RenderLookups<'_>, request: RouteQuery) -> Trace {
+    let has_maps = PATH_MAPS.iter().any(|map| render.has_map(map));
+    let frontend = Frontend::new(render, request);
     let names = host_names(frontend.sent.host.as_bytes()).map(|name| String::from_utf8_lossy(&name).into_owned());
-    let names = crate::translation::distinct(names.collect());
+    let names = distinct(names.collect());
     let mut trace = Trace {
         path: frontend.path.clone(),
         names: names.iter().filter(|name| !name.is_empty()).cloned().collect(),
         ..Trace::default()
     };
     if trace.add_pattern_routes(render, &frontend, &names) {
-        return Ok(trace);
+        return trace;
     }
 
     let port = tables::gateway_port(render, &frontend);
@@ -86,7 +81,7 @@ pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> crat
     if trace.is_invalid() {
         "gets status 400".clone_into(&mut trace.summary);
     }
-    Ok(trace)
+    trace
 }
 
 impl Trace {
@@ -94,14 +89,14 @@ impl Trace {
     fn add_pattern_routes(&mut self, render: &mut RenderLookups<'_>, frontend: &Frontend, names: &[String]) -> bool {
         self.listeners = tables::pattern_routes(render, frontend, names);
         if let Some((entry, regex)) = patterns::find_entry(render, frontend) {
-            if entry.value.starts_with('?') {
+            if !CandidateText::is_target(&entry.value) {
                 self.listeners
                     .insert(0, tables::default_listener_routes(render, &entry));
-            } else if let Some((target, _)) = Target::decode(&tables::expand(render, &entry.value)) {
+            } else if let Some((target, _)) = Target::decode(&render.expand(&entry.value)) {
                 self.policies = words::describe(&target);
-                self.backend = render.backend(&target.backend);
+                self.backend = find_backend(render, &target.backend);
             }
-            self.entry = Some(entry);
+            self.entry = Some(entry.into());
             self.pattern = Some(regex);
         }
         if self.entry.is_none() && self.listeners.is_empty() {
@@ -144,15 +139,22 @@ impl Trace {
             ..
         }: EngineRun,
     ) {
+        let mut entry = None;
         if let Some(position) = selecting_lookup(&tried, &found) {
             tried.truncate(position + 1);
-            self.entry = tried[position].entry.take();
+            entry = tried[position].entry.take();
             self.pattern = tried[position].pattern.take();
         }
-        self.tried = tried;
-        if let Some(entry) = self.entry.as_ref().filter(|entry| entry.value.starts_with('?')) {
-            self.listeners.insert(0, tables::default_listener_routes(render, entry));
+        self.tried = tried.into_iter().map(|tried| tried.shown).collect();
+
+        if let Some(entry) = entry {
+            if !CandidateText::is_target(&entry.value) {
+                self.listeners
+                    .insert(0, tables::default_listener_routes(render, &entry));
+            }
+            self.entry = Some(entry.into());
         }
+
         match &found.target {
             Some(target) => self.summary = self.summarize_target(render, target, &decision),
             None if !self.listeners.is_empty() => return,
@@ -184,7 +186,7 @@ impl Trace {
         } else {
             &target.backend
         };
-        self.backend = render.backend(name);
+        self.backend = find_backend(render, name);
         let servers = match (
             &decision.action,
             self.backend.as_ref().map(|backend| (backend.total, backend.enabled)),
@@ -208,10 +210,10 @@ impl Trace {
 
 /// Returns the position of the lookup that found the route. The path itself is looked up first, and then its other
 /// spellings. One of those may have replaced the target.
-fn selecting_lookup(tried: &[Lookup], found: &FoundRoute) -> Option<usize> {
+fn selecting_lookup(tried: &[TriedLookup], found: &FoundRoute) -> Option<usize> {
     let own = tried
         .iter()
         .position(|lookup| lookup.entry.is_some() && lookup.pattern == found.pattern)?;
-    let has_target = |lookup: &Lookup| lookup.entry.as_ref().map(|entry| &*entry.value) == found.target.as_deref();
+    let has_target = |lookup: &TriedLookup| lookup.entry.as_ref().map(|entry| &*entry.value) == found.target.as_deref();
     Some(own + tried[own..].iter().position(has_target).unwrap_or(0))
 }

@@ -23,7 +23,6 @@ use haptic_model::{
     traits::{Now, TemplateFilters as _},
 };
 use haptic_plugin_host::PluginSet;
-use haptic_plugin_loader::PluginLoader;
 pub use haptic_render::LastGood;
 use haptic_render::{Inputs, LineBreaks, Memo, Quarantined, Renderer};
 use haptic_store::{Store, WatchedResource};
@@ -48,7 +47,6 @@ pub struct ConfigValidationRequest {
     checker: Arc<dyn ConfigCheck>,
     haproxy: MinorVersion,
     now: Now,
-    loader: PluginLoader,
     last_served: LastServed,
     cancelled: Cancellation,
     /// Compiled once, by the first validator that needs it.
@@ -332,7 +330,6 @@ impl ConfigValidationRequest {
             checker: gate.checker.clone(),
             haproxy: gate.haproxy,
             now: gate.clock.now(),
-            loader: gate.loader.clone(),
             last_served: gate.last_served.clone(),
             cancelled,
             renderer: OnceLock::new(),

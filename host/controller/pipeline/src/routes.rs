@@ -1,7 +1,7 @@
 //! The route list for validators, which docs/plugins/routes.md#the-route-list specifies.
 //!
-//! The plugin `explain` reads the routes from the maps, so the list has those of any library. The lines outlast a run,
-//! so that the cost of a change follows its size.
+//! The crate `route-reader` reads the routes from the maps, so the list has those of any library. The lines outlast a
+//! run, so that the cost of a change follows its size.
 
 mod declarations;
 mod exclusions;
@@ -15,16 +15,15 @@ mod metadata;
 use std::sync::Arc;
 
 use haptic_model::{
-    Finding, FindingCode, Rendered,
+    FilePath, Finding, FindingCode, Rendered,
     traits::{OutputValidators, RouteListOptions},
 };
-use haptic_plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader, ROUTES_PLUGIN};
 use haptic_render::Renderer;
+use haptic_route_reader::{ReadError, RouteListSources};
 use haptic_store::Snapshot;
 use parking_lot::Mutex;
-use serde_json::Value;
 
-use self::listing::{Listing, Sources};
+use self::listing::Listing;
 pub(crate) use self::{
     exclusions::{ExcludedRoutes, is_skipped},
     file::{LineChange, compare},
@@ -35,20 +34,21 @@ use crate::lookups::Lookups;
 
 /// Builds the route lists of a sequence of renders.
 pub struct RouteLister {
-    plugin: BuiltinPlugin,
     pub(crate) options: RouteListOptions,
     previous: Mutex<Option<Listing>>,
 }
 
-impl RouteLister {
-    /// Creates a lister whose plugin is compiled on its first use.
-    pub fn new(loader: &PluginLoader, options: RouteListOptions) -> Self {
-        Self::with_plugin(loader.builtin(ROUTES_PLUGIN), options)
-    }
+#[derive(Debug, thiserror::Error)]
+pub enum RouteListError {
+    #[error("cannot list the routes in {0}, because that map is sensitive")]
+    SensitiveMap(FilePath),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
 
-    fn with_plugin(plugin: BuiltinPlugin, options: RouteListOptions) -> Self {
+impl RouteLister {
+    pub fn new(options: RouteListOptions) -> Self {
         Self {
-            plugin,
             options,
             previous: Mutex::default(),
         }
@@ -56,11 +56,7 @@ impl RouteLister {
 
     /// Returns a lister if one of the validators reads the list.
     pub(crate) fn for_validators(validators: &dyn OutputValidators) -> Option<Self> {
-        let filters = validators.route_filters()?;
-        Some(Self::with_plugin(
-            BuiltinPlugin::lazy(ROUTES_PLUGIN, || Ok(filters)),
-            validators.route_options(),
-        ))
+        validators.reads_routes().then(|| Self::new(validators.route_options()))
     }
 
     /// Lists the routes of a render of `snapshot`. This blocks.
@@ -69,23 +65,20 @@ impl RouteLister {
         rendered: &Rendered,
         snapshot: &Arc<Snapshot>,
         renderer: &Renderer,
-    ) -> Result<Arc<RouteFile>, BuiltinError> {
-        let mut lookups = Lookups::new(&self.plugin, rendered)
-            .with_settings(renderer)
-            .with_objects(snapshot);
-        let sources: Sources = lookups.call("haptic_explain_list_sources", Value::Null)?;
+    ) -> Result<Arc<RouteFile>, RouteListError> {
+        let lookups = Lookups::new(rendered).with_settings(renderer).with_objects(snapshot);
+        let sources = RouteListSources::read(&lookups)?;
         if let Some(map) = sources
             .maps
             .iter()
             .find(|map| rendered.files.get(*map).is_some_and(|file| file.sensitive))
         {
-            return Err(self.plugin.error(&format!(
-                "it cannot list the routes in {map}, because that map is sensitive"
-            )));
+            return Err(RouteListError::SensitiveMap(map.clone()));
         }
+
         let mut guard = self.previous.lock();
         let previous = guard.take().filter(|previous| previous.sources == sources);
-        let listing = Listing::build(previous, sources, &self.options, rendered, snapshot, &mut lookups);
+        let listing = Listing::build(previous, sources, &self.options, rendered, snapshot, &lookups);
         Ok(Arc::clone(&guard.insert(listing).file))
     }
 }

@@ -1,8 +1,6 @@
 //! Loads the plugins of a candidate. Remote modules are fetched by background tasks ([`Modules`]). A load verifies and
 //! uses the modules that are available, and reports the missing ones. It blocks, but never on the network.
 
-mod builtin;
-mod builtin_plugin;
 mod data;
 mod module;
 pub mod request_checks;
@@ -30,18 +28,19 @@ use haptic_store::RawObject;
 use thiserror::Error;
 use tokio::{sync::watch, time::Instant};
 
-pub use crate::builtin_plugin::{BuiltinError, BuiltinPlugin, BuiltinSession};
 use crate::{
     data::DataFiles,
     module::Module,
     request_checks::{CheckCatalog, RequestPlugin, Trials, validate_request},
 };
-pub use builtin::ROUTES_PLUGIN;
 pub use data::DataState;
 pub use state::{PluginCondition, PluginError, PluginState, Verification};
 
 /// How long a candidate waits for its plugin modules before it is validated without the missing ones.
 pub const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The name of a built-in plugin without a module, which a stored configuration or library may have.
+const EXPLAIN_PLUGIN: &str = "explain";
 
 /// The channel that publishes the state of each plugin of the newest configuration.
 pub type PluginStates = watch::Sender<Arc<Vec<PluginState>>>;
@@ -239,16 +238,18 @@ impl PluginLoader {
             Err(errors)
         };
         let set = set.map(|set| set.with_translator(self.translator.clone()));
-        result.set = set.and_then(|set| self.with_route_filters(set)).map(Arc::new);
+        result.set = set.map(Arc::new);
         result
     }
 
-    /// Returns whether the translator does the work of this built-in plugin.
+    /// Returns whether the controller or the translator does the work of this built-in plugin.
     fn is_native(&self, named: &NamedPlugin) -> bool {
-        match (&self.translator, &named.plugin.spec.module.builtin) {
-            (Some(translator), Some(module)) => translator.replaces_plugin(&module.name),
-            _ => false,
-        }
+        let Some(module) = &named.plugin.spec.module.builtin else {
+            return false;
+        };
+
+        let translator = self.translator.as_ref();
+        module.name == EXPLAIN_PLUGIN || translator.is_some_and(|translator| translator.replaces_plugin(&module.name))
     }
 
     /// Refreshes the states of plugins that await a fetch. Returns whether a module or a data file has arrived.

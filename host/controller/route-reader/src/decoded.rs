@@ -1,29 +1,26 @@
 //! Decodes the entries of the route maps into typed routes.
 //!
-//! The route list adds their effective policy, and the status page their labels and state. The host passes all entries
-//! of an object together, so that a route with entries in several maps is decoded once.
+//! The route list adds their effective policy, and the status page their labels and state.
 
 pub(crate) mod entries;
-mod labels;
-pub(crate) mod listeners;
-pub(crate) mod rows;
-pub(crate) mod skipped;
+mod listeners;
 pub(crate) mod targets;
 
+use haptic_model::FilePath;
 use route_list::{Backend, Listener, Protocol, Route};
-use serde::Deserialize;
 
-use crate::render::RenderLookups;
+use crate::RenderLookups;
 
-pub(crate) const PATH_MAPS: [&str; 4] = [
+pub const PATH_MAPS: [&str; 4] = [
     "maps/path-exact.map",
     "maps/path-prefix-exact.map",
     "maps/path-prefix.map",
     "maps/host-default.map",
 ];
-pub(crate) const CLOSED_PATHS: &str = "maps/closed-paths.map";
-const PATTERNS: &str = "maps/path-regex-targets.map";
-pub(crate) const ROUTES: &str = "maps/routes.map";
+pub const CLOSED_PATHS: &str = "maps/closed-paths.map";
+pub const LISTENERS: &str = "maps/listeners.map";
+pub const PATTERNS: &str = "maps/path-regex-targets.map";
+pub const ROUTES: &str = "maps/routes.map";
 /// The numbers of the named ports of TCP services.
 const TCP_PORTS: &str = "maps/haptic-tcp-ports.map";
 const TLS_HOSTS: &str = "maps/tls-hosts.map";
@@ -39,42 +36,47 @@ pub(crate) const ROUTE_MAPS: [&str; 8] = [
 ];
 
 /// An entry of a map, or one part of a joined entry.
-#[derive(Deserialize)]
-pub(crate) struct DeclaredEntry {
-    /// The number that the plugin host has given to the object that declared the entry.
-    pub(crate) owner: usize,
-    pub(crate) map: String,
-    pub(crate) key: String,
-    pub(crate) value: String,
-    /// The number by which a result refers to the entry.
-    pub(crate) number: usize,
+pub struct DeclaredEntry {
+    pub map: String,
+    pub key: String,
+    pub value: String,
+    /// The number by which the caller refers to the entry.
+    pub number: usize,
     /// Whether an older object has declared the same key, and wins. Only the route list gets such entries.
-    pub(crate) is_lost: bool,
-    /// The fields of the object that `owner_fields` requests. Set only for the route list, on an object's first entry.
-    pub(crate) object: Option<crate::route_list::OwnerFields>,
+    pub is_lost: bool,
 }
 
 /// A route with all that its entry determines.
-pub(crate) struct DecodedRoute<'a> {
+pub struct DecodedRoute<'a> {
     /// The listener, the host, the protocol and the match. The other fields depend on the target.
-    pub(crate) route: Route,
-    pub(crate) targets: Vec<targets::WeightedTarget>,
+    pub route: Route,
+    pub targets: Vec<targets::WeightedTarget>,
     /// The crt-lists and the default certificate of its bind, in the order in which HAProxy tries them.
-    pub(crate) certificates: Vec<String>,
-    pub(crate) is_passthrough: bool,
-    pub(crate) entry: &'a DeclaredEntry,
+    pub certificates: Vec<String>,
+    pub is_passthrough: bool,
+    pub entry: &'a DeclaredEntry,
     /// Its own part of the entry's value.
-    pub(crate) value: &'a str,
+    pub value: &'a str,
     /// The path that the frontend looks up in `closed-paths.map` for its requests.
-    literal_path: String,
+    pub literal_path: String,
+}
+
+/// Returns the maps whose entries are routes.
+pub fn route_maps() -> Vec<FilePath> {
+    ROUTE_MAPS.into_iter().map(map_path).collect()
+}
+
+pub(crate) fn map_path(map: &'static str) -> FilePath {
+    FilePath::new(map).expect("a fixed path is valid")
 }
 
 /// Returns the routes of the library `tcp`, which are in no map.
-pub(crate) fn tcp_services(render: &mut RenderLookups<'_>) -> Vec<Route> {
+pub fn tcp_services(render: &mut RenderLookups<'_>) -> Vec<Route> {
+    let services = render.setting("tcp_services");
+
     let mut routes = Vec::new();
     for (frontend, port) in render.binds("tcp:") {
         let name = frontend.trim_start_matches("tcp:");
-        let services = render.setting("tcp_services");
         let text = |field: &str| {
             services[name][field]
                 .as_str()

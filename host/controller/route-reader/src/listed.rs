@@ -1,115 +1,127 @@
 //! Derives the routes of the route list from the decoded routes.
 //!
 //! The routes of an object depend only on its own entries and fields, on the [`RouteListSources`], and on the maps that those
-//! name as context. The host therefore reads an object again only if one of them changes.
+//! name as context. The pipeline therefore reads an object again only if one of them changes.
 
 mod facts;
+pub(crate) mod owner;
 mod policy;
-mod settings;
+pub(crate) mod settings;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeMap, sync::Arc};
 
-use crate::translation::Translation;
-use ::route_list::{Action, Backend, DeclaredRoute, HttpsUse, Route};
-use serde::{Deserialize, Serialize, de::IgnoredAny};
-use serde_json::Value;
+use haptic_model::FilePath;
+use route_list::{Action, Backend, DeclaredRoute, HttpsUse, Route};
+use route_model::TargetText;
 
-use self::{facts::FactIndex, policy::TargetPolicy, settings::RouteListSettings};
+use self::{
+    facts::FactIndex,
+    owner::{OwnerFields, SecretHosts},
+    policy::TargetPolicy,
+    settings::RouteListSettings,
+};
 use crate::{
-    list::{self, CLOSED_PATHS, DeclaredEntry, DecodedRoute, ROUTES, entries, listeners},
-    render::RenderLookups,
+    CLOSED_PATHS, DeclaredEntry, DecodedRoute, EntryDecoder, LISTENERS, ROUTES, ReadError, RenderLookups, RenderSource,
+    decoded::{ROUTE_MAPS, map_path},
+    read_bounded, tcp_services,
 };
 
 const REDIRECTS: &str = "maps/https-redirect.map";
-const LISTENERS: &str = "maps/listeners.map";
-/// The paths of the [`OwnerFields`], in their order.
-const OWNER_FIELDS: [&[&str]; 4] = [
-    &["kind"],
-    &["spec", "ingressClassName"],
-    &["metadata", "annotations", "kubernetes.io/ingress.class"],
-    &["spec", "tls"],
-];
 
-#[derive(Serialize)]
-pub(crate) struct RouteListSources {
-    /// The maps whose entries [`routes`] reads.
-    maps: Vec<&'static str>,
-    /// Pairs of maps. [`routes`] looks up entries in the first map while it reads the entries of the second.
-    context: [[&'static str; 2]; 1],
-    owner_fields: [&'static [&'static str]; 4],
-    settings: RouteListSettings,
+/// The inputs of the route list besides the objects.
+#[derive(PartialEq)]
+pub struct RouteListSources {
+    /// The maps whose entries an [`ObjectReader`] needs.
+    pub maps: Vec<FilePath>,
+    /// Pairs of maps. The reader looks up entries in the first map while it reads the entries of the second.
+    pub context: Vec<[FilePath; 2]>,
+    pub settings: RouteListSettings,
     /// The routes that are in no map.
-    routes: Vec<DeclaredRoute>,
+    pub routes: Vec<Arc<DeclaredRoute>>,
 }
 
-/// The fields of a route's owner that the maps lack. An object of another kind may have any values there.
-#[derive(Deserialize)]
-pub(crate) struct OwnerFields {
-    kind: Value,
-    class_name: Value,
-    class_annotation: Value,
-    tls: Value,
-}
-
-/// Reads the routes of one object.
-struct ObjectReader<'a> {
+/// A reader for the routes of one object.
+pub struct ObjectReader<'a> {
+    source: &'a dyn RenderSource,
     settings: &'a RouteListSettings,
-    entries: &'a [DeclaredEntry],
+    decoder: EntryDecoder,
     facts: FactIndex<'a>,
+    /// The object's values in [`REDIRECTS`], by backend.
+    redirects: BTreeMap<&'a str, &'a str>,
+    /// The names in `spec.tls` without a route.
     tls_hosts: Vec<String>,
+    secret_hosts: SecretHosts<'a>,
     /// `None` unless the object is an Ingress.
     ingress: Option<&'a OwnerFields>,
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> crate::translation::Result<RouteListSources> {
-    let render = &mut RenderLookups(translation);
-    let services = list::tcp_services(render).into_iter();
-    let maps = list::ROUTE_MAPS.into_iter().filter(|map| *map != CLOSED_PATHS);
-    Ok(RouteListSources {
-        maps: maps.chain([REDIRECTS, facts::MAP]).collect(),
-        context: [[LISTENERS, ROUTES]],
-        owner_fields: OWNER_FIELDS,
-        settings: RouteListSettings::read(render),
-        routes: services
-            .map(|route| DeclaredRoute {
+// === impl RouteListSources ===
+
+impl RouteListSources {
+    pub fn read(source: &dyn RenderSource) -> Result<Self, ReadError> {
+        let settings = read_bounded(source, RouteListSettings::read)?;
+
+        let mut routes = Vec::new();
+        for route in read_bounded(source, tcp_services)? {
+            routes.push(Arc::new(DeclaredRoute {
                 route,
                 ..DeclaredRoute::default()
-            })
-            .collect(),
-    })
-}
-
-pub(crate) fn routes(
-    translation: &mut Translation,
-    (settings, entries): (RouteListSettings, Vec<DeclaredEntry>),
-) -> crate::translation::Result<Vec<DeclaredRoute>> {
-    let render = &mut RenderLookups(translation);
-    let listeners = listeners::find(render, &entries);
-    render.0.wait()?;
-    let mut routes = Vec::new();
-    for entries in entries.chunk_by(|first, second| first.owner == second.owner) {
-        let ingress = entries[0].object.as_ref().filter(|object| object.kind == "Ingress");
-        let decoded_routes = entries::decode(render, entries, &listeners);
-        let object = ObjectReader {
-            settings: &settings,
-            entries,
-            facts: FactIndex::new(entries),
-            tls_hosts: ingress.map_or_default(|ingress| ingress.unrouted_hosts(&decoded_routes)),
-            ingress,
-        };
-        for decoded in &decoded_routes {
-            routes.extend(object.read(render, decoded));
+            }));
         }
+
+        let maps = ROUTE_MAPS.into_iter().filter(|map| *map != CLOSED_PATHS);
+        Ok(Self {
+            maps: maps.chain([REDIRECTS, facts::MAP]).map(map_path).collect(),
+            context: vec![[map_path(LISTENERS), map_path(ROUTES)]],
+            settings,
+            routes,
+        })
     }
-    Ok(routes)
 }
 
 // === impl ObjectReader ===
 
-impl ObjectReader<'_> {
+impl<'a> ObjectReader<'a> {
+    /// Creates a reader from all entries of an object. The configuration itself has no `fields`.
+    pub fn new(
+        source: &'a dyn RenderSource,
+        settings: &'a RouteListSettings,
+        entries: &'a [DeclaredEntry],
+        fields: Option<&'a OwnerFields>,
+    ) -> Self {
+        let decoder = EntryDecoder::new(entries);
+        let ingress = fields.filter(|fields| fields.is_ingress());
+
+        let mut redirects = BTreeMap::new();
+        for entry in entries.iter().filter(|entry| entry.map == REDIRECTS) {
+            redirects.entry(entry.key.as_str()).or_insert(entry.value.as_str());
+        }
+
+        Self {
+            source,
+            settings,
+            facts: FactIndex::new(entries),
+            redirects,
+            tls_hosts: ingress.map_or_default(|ingress| unrouted_hosts(source, &decoder, entries, ingress)),
+            secret_hosts: ingress.map_or_default(OwnerFields::secret_hosts),
+            decoder,
+            ingress,
+        }
+    }
+
+    /// Returns the routes in one of the object's entries.
+    pub fn read(&self, entry: &DeclaredEntry) -> Result<Vec<DeclaredRoute>, ReadError> {
+        read_bounded(self.source, |render| {
+            let mut routes = Vec::new();
+            for decoded in self.decoder.decode(render, entry) {
+                routes.extend(self.read_route(render, &decoded));
+            }
+            routes
+        })
+    }
+
     /// Returns one route for each policy among the targets.
-    fn read(&self, render: &mut RenderLookups<'_>, decoded: &DecodedRoute<'_>) -> Vec<DeclaredRoute> {
+    fn read_route(&self, render: &mut RenderLookups<'_>, decoded: &DecodedRoute<'_>) -> Vec<DeclaredRoute> {
         let gateway = decoded
             .route
             .listener
@@ -146,14 +158,11 @@ impl ObjectReader<'_> {
             };
             routes.push(DeclaredRoute {
                 route,
-                entry: Some(decoded.entry.number),
                 tls_hosts: self.tls_hosts.clone(),
                 action_as_winner: decoded.entry.is_lost.then_some(action),
                 certificates: decoded.certificates.clone(),
                 https: self.https_use(decoded, redirects_to_https),
-                names_secret: self
-                    .ingress
-                    .is_some_and(|ingress| ingress.names_secret_for(&decoded.route.host)),
+                names_secret: self.secret_hosts.covers(&decoded.route.host),
             });
         }
         routes
@@ -197,47 +206,38 @@ impl ObjectReader<'_> {
     }
 
     fn https_use(&self, decoded: &DecodedRoute<'_>, redirects_to_https: Option<bool>) -> HttpsUse {
-        let backend = decoded.value.split('|').next().unwrap_or_default();
-        let redirects_by_default = || {
-            let own = self
-                .entries
-                .iter()
-                .find(|entry| entry.map == REDIRECTS && entry.key == backend);
-            own.map_or(self.settings.https_redirect, |entry| entry.value == "true")
-        };
+        let backend = TargetText::split(decoded.value).backend;
+        let own = self.redirects.get(backend);
+        let redirects_by_default = own.map_or(self.settings.https_redirect, |value| *value == "true");
+
         match (redirects_to_https, &decoded.route.listener) {
             _ if decoded.is_passthrough => HttpsUse::Passthrough,
             (Some(true), _) => HttpsUse::Redirect,
             (_, Some(_)) => HttpsUse::ByListener,
-            (None, None) if redirects_by_default() => HttpsUse::Redirect,
+            (None, None) if redirects_by_default => HttpsUse::Redirect,
             (_, None) => HttpsUse::Optional,
         }
     }
 }
 
-// === impl OwnerFields ===
+/// Returns the names in `spec.tls` for which the Ingress has no route.
+fn unrouted_hosts(
+    source: &dyn RenderSource,
+    decoder: &EntryDecoder,
+    entries: &[DeclaredEntry],
+    ingress: &OwnerFields,
+) -> Vec<String> {
+    let mut hosts = ingress.tls_hosts();
+    for entry in entries {
+        if hosts.is_empty() {
+            break;
+        }
 
-impl OwnerFields {
-    fn class(&self) -> Option<&str> {
-        self.class_name.as_str().or(self.class_annotation.as_str())
-    }
-
-    fn unrouted_hosts(&self, routes: &[DecodedRoute<'_>]) -> Vec<String> {
-        let entries = self.tls.as_array().into_iter().flatten();
-        let names = entries.filter_map(|entry| entry["hosts"].as_array()).flatten();
-        let mut hosts: BTreeSet<&str> = names.filter_map(Value::as_str).collect();
-        for decoded in routes {
+        // An entry that fails is reported when its routes are read.
+        let routes = read_bounded(source, |render| decoder.decode(render, entry));
+        for decoded in routes.unwrap_or_default() {
             hosts.remove(decoded.route.host.as_str());
         }
-        hosts.into_iter().map(str::to_owned).collect()
     }
-
-    fn names_secret_for(&self, host: &str) -> bool {
-        let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
-        let is_host = |name: &Value| name == host || name.as_str() == wildcard.as_deref();
-        self.tls.as_array().into_iter().flatten().any(|entry| {
-            let has_secret = entry["secretName"].as_str().is_some_and(|name| !name.is_empty());
-            has_secret && entry["hosts"].as_array().is_none_or(|hosts| hosts.iter().any(is_host))
-        })
-    }
+    hosts.into_iter().map(str::to_owned).collect()
 }

@@ -100,9 +100,9 @@ pub trait OutputValidators: Send + Sync {
     /// Validates the rendered output. Returns one report per plugin that checks it.
     fn validate_output(&self, files: &FileSet, now: Now) -> Vec<PluginReport>;
 
-    /// Returns the filters that list the routes of a render, if a validator reads that list.
-    fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
-        None
+    /// Returns whether a validator receives the route list.
+    fn reads_routes(&self) -> bool {
+        false
     }
 
     /// Returns what the validators that read the route list need in it.

@@ -1,6 +1,6 @@
 //! The route list for validators, a released format that docs/plugins/routes.md#the-route-list specifies.
 //!
-//! The plugin `explain` reads each [`Route`] from the maps. The controller adds its [`Owner`] and its [`Tls`] state, and
+//! The crate `route-reader` reads each [`Route`] from the maps. The pipeline adds its [`Owner`] and its [`Tls`] state, and
 //! writes the [`Line`]. No field has the value of a header or of a Secret.
 
 mod policy;
@@ -235,33 +235,25 @@ pub enum Certificate {
     Default,
 }
 
-/// A route as the plugin returns it to the controller.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// A route as it is read from the maps.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeclaredRoute {
     /// The fields that the maps determine.
     pub route: Route,
-    /// The number of its entry in the plugin's input. `None` for a route that is in no map.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub entry: Option<usize>,
     /// The crt-lists and the default certificate of its bind.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub certificates: Vec<String>,
     /// Whether it accepts plain connections.
     pub https: HttpsUse,
     /// Whether the owner names a Secret with a certificate for the host.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub names_secret: bool,
     /// The value of [`Tls::hosts`].
-    #[serde(default, skip_serializing_if = "is_default")]
     pub tls_hosts: Vec<String>,
     /// The action that the loser of a conflict would have as the winner.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub action_as_winner: Option<Action>,
 }
 
 /// A route's use of TLS.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HttpsUse {
     /// It accepts both plain and encrypted connections.
     #[default]

@@ -223,6 +223,18 @@ impl Subject {
     }
 }
 
+// === impl Operator ===
+
+impl Operator {
+    /// Returns its name in the text of a test.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Equals => "equals",
+            Self::Matches => "matches",
+        }
+    }
+}
+
 // === impl Test ===
 
 impl Test {

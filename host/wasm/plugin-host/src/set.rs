@@ -63,7 +63,6 @@ pub struct PluginSet {
     plugins: Arc<[ScopedPlugin]>,
     filters: Arc<FilterIndex>,
     request_checks: Option<Arc<dyn RequestChecks>>,
-    route_filters: Option<Arc<dyn TemplateFilters>>,
     translator: Option<Arc<dyn Translator>>,
 }
 
@@ -165,7 +164,6 @@ impl PluginSet {
             plugins: plugins.into(),
             filters: Arc::new(filters),
             request_checks: None,
-            route_filters: None,
             translator: None,
         })
     }
@@ -182,20 +180,6 @@ impl PluginSet {
     #[must_use]
     pub fn with_translator(self, translator: Option<Arc<dyn Translator>>) -> Self {
         Self { translator, ..self }
-    }
-
-    /// Returns whether a validator receives the route list.
-    pub fn reads_routes(&self) -> bool {
-        self.plugins.iter().any(ScopedPlugin::reads_routes)
-    }
-
-    /// Sets the filters with which the pipeline builds that list.
-    #[must_use]
-    pub fn with_route_filters(self, filters: Arc<dyn TemplateFilters>) -> Self {
-        Self {
-            route_filters: Some(filters),
-            ..self
-        }
     }
 
     /// Returns the plugins in their original order.
@@ -282,8 +266,8 @@ impl OutputValidators for PluginSet {
         validate_all(&calls)
     }
 
-    fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
-        self.route_filters.clone()
+    fn reads_routes(&self) -> bool {
+        self.plugins.iter().any(ScopedPlugin::reads_routes)
     }
 
     fn route_options(&self) -> RouteListOptions {

@@ -12,7 +12,7 @@ pub use haptic_pipeline::validator_input::ValidatorInput;
 use haptic_store::{RawChange, RawObject, Store};
 use serde_json::Value;
 
-use super::{Loaded, ignored, merged, plugin_loader};
+use super::{Loaded, ignored, merged};
 use crate::{failure::has_errors, ignored_class, input};
 
 /// The objects that manifests without an HAProxyTemplateConfig get. The configuration is the first.
@@ -80,13 +80,11 @@ impl ExampleRender {
                     annotations: vec!["*".to_owned()],
                     ..RouteListOptions::default()
                 };
-                Some(
-                    haptic_pipeline::routes::RouteLister::new(&plugin_loader()?, options).list(
-                        &rendered,
-                        &snapshot,
-                        &prepared.renderer,
-                    )?,
-                )
+                Some(haptic_pipeline::routes::RouteLister::new(options).list(
+                    &rendered,
+                    &snapshot,
+                    &prepared.renderer,
+                )?)
             }
             None => None,
         };

@@ -359,7 +359,7 @@ impl Probe {
         probe
     }
 
-    /// Returns the input of the filter `haptic_explain_effects`.
+    /// Returns it as an `EffectsRequest` of the crate `explain`.
     pub(super) fn input(&self, order: RandomOrder, socket: Option<&str>) -> Value {
         let draw = if order == RandomOrder::Original {
             self.draw

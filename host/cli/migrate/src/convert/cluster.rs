@@ -9,7 +9,7 @@ use haptic_command::gateway_api::GROUP;
 use haptic_convert::{
     ClusterSimulator, FindingCause, MigrationState, ObjectFinding, ObjectName, SimulationResult, TargetInstallation,
 };
-use haptic_explain::{EffectCache, RouteTracer};
+use haptic_explain::EffectCache;
 use haptic_model::{Finding, FindingCode, detail};
 use haptic_store::RawObject;
 use haptic_util::json::text;
@@ -32,7 +32,6 @@ pub(super) struct Simulation<'a> {
     before: PreviewRender,
     /// The render of the previous state, from which the next one starts.
     latest: Option<PreviewRender>,
-    tracer: RouteTracer,
     cache: EffectCache,
     /// A note for each plugin that a render has skipped, because loading it or a call failed.
     pub(super) plugin_failures: BTreeSet<String>,
@@ -75,7 +74,6 @@ impl<'a> Simulation<'a> {
             manifests.insert((object.kind.to_string(), name), manifest);
         }
         let before = preview.render_with_outlines(&context, &objects(supporting_objects, &manifests))?;
-        let tracer = RouteTracer::new(&preview.loader);
         let plugin_failures = plugin_failures(&before).collect();
         Ok(Self {
             preview,
@@ -84,7 +82,6 @@ impl<'a> Simulation<'a> {
             manifests,
             before,
             latest: None,
-            tracer,
             cache: EffectCache::default(),
             plugin_failures,
         })
@@ -123,8 +120,7 @@ impl ClusterSimulator for Simulation<'_> {
     fn observe(&mut self, state: &MigrationState<'_>, batches: Vec<Vec<Value>>) -> anyhow::Result<SimulationResult> {
         let services = &self.supporting_objects.services;
         if state.applied.is_empty() && state.deleted.is_empty() {
-            let effects =
-                EffectsInspector::new(&self.before, &self.tracer, services).effects(batches, &mut self.cache)?;
+            let effects = EffectsInspector::new(&self.before, services).effects(batches, &mut self.cache)?;
             return Ok(SimulationResult {
                 effects,
                 findings: Vec::new(),
@@ -152,7 +148,7 @@ impl ClusterSimulator for Simulation<'_> {
             })
         };
         let findings = after.findings.iter().filter_map(describe).collect();
-        let effects = EffectsInspector::new(&after, &self.tracer, services).effects(batches, &mut self.cache)?;
+        let effects = EffectsInspector::new(&after, services).effects(batches, &mut self.cache)?;
         self.latest = Some(after);
         Ok(SimulationResult { effects, findings })
     }

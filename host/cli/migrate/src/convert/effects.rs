@@ -3,9 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_convert::{ObjectName, RequestEffects};
-use haptic_explain::{EffectCache, Explainer, RouteTracer};
+use haptic_explain::{Action, EffectCache, Effects, Explainer};
 use haptic_store::Snapshot;
-use serde::Deserialize;
 use serde_json::Value;
 
 use crate::render::PreviewRender;
@@ -13,20 +12,8 @@ use crate::render::PreviewRender;
 pub(super) struct EffectsInspector<'a> {
     rendering: &'a PreviewRender,
     snapshot: Arc<Snapshot>,
-    tracer: &'a RouteTracer,
     /// The Service for the address of each endpoint.
     services: &'a BTreeMap<String, ObjectName>,
-}
-
-/// The result of the filter `haptic_explain_effects`.
-#[derive(Deserialize)]
-struct EngineDecision {
-    route: String,
-    backend: Option<String>,
-    target: Option<String>,
-    status: Option<u16>,
-    location: Option<String>,
-    details: BTreeMap<String, String>,
 }
 
 /// The aspects that have an effect only if a server gets the request.
@@ -35,15 +22,10 @@ const SERVER_ASPECTS: [&str; 3] = ["affinity", "hash key", "the defaults of ingr
 const IDENTIFIERS: [&str; 2] = ["guid", "cookie"];
 
 impl<'a> EffectsInspector<'a> {
-    pub(super) fn new(
-        rendering: &'a PreviewRender,
-        tracer: &'a RouteTracer,
-        services: &'a BTreeMap<String, ObjectName>,
-    ) -> Self {
+    pub(super) fn new(rendering: &'a PreviewRender, services: &'a BTreeMap<String, ObjectName>) -> Self {
         Self {
             rendering,
             snapshot: rendering.prepared.store.snapshot(),
-            tracer,
             services,
         }
     }
@@ -62,26 +44,30 @@ impl<'a> EffectsInspector<'a> {
         } = self.rendering;
         let renderer = &prepared.renderer;
         let sources = &loaded.candidate.sources;
+        let batches = serde_json::from_value(Value::from(batches))?;
         let results = Explainer {
             rendered,
             snapshot: &self.snapshot,
             renderer,
             sources,
         }
-        .effects(self.tracer, batches, cache)?;
-        results.into_iter().map(|result| self.describe(result)).collect()
+        .effects(batches, cache)?;
+        Ok(results.into_iter().map(|effects| self.describe(effects)).collect())
     }
 
-    fn describe(&self, result: Value) -> anyhow::Result<RequestEffects> {
+    fn describe(&self, effects: Effects) -> RequestEffects {
         let rendered = &self.rendering.rendered;
-        let EngineDecision {
+        let Effects {
             route,
-            backend,
-            target,
-            mut status,
-            location,
+            action,
             mut details,
-        } = serde_json::from_value(result)?;
+        } = effects;
+        let (backend, target, mut status, location) = match action {
+            Action::Forward { backend, target, .. } => (Some(backend), target, None, None),
+            Action::Reply { status, location } => (None, None, Some(status), location),
+            Action::Close => (None, None, None, None),
+        };
+
         let server = backend.as_ref().and_then(|name| {
             rendered
                 .plan
@@ -130,11 +116,11 @@ impl<'a> EffectsInspector<'a> {
         details.retain(|aspect, _| !aspect.contains(" x-haptic-"));
         details.insert("decision".to_owned(), decision);
         // nginx has this status for a closed connection.
-        Ok(RequestEffects {
+        RequestEffects {
             route,
             status: status.or(server.is_none().then_some(444)),
             is_reply,
             details,
-        })
+        }
     }
 }

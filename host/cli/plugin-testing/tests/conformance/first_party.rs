@@ -9,8 +9,8 @@ use crate::built::{plugin, quick, root};
 #[test]
 #[ignore = "make test-tools"]
 fn every_first_party_plugin_passes() {
-    let dirs = ["filters", "handlers", "routing", "validators"]
-        .map(|group| fs::read_dir(root().join("plugins").join(group)).unwrap());
+    let dirs =
+        ["filters", "handlers", "validators"].map(|group| fs::read_dir(root().join("plugins").join(group)).unwrap());
     let dirs = dirs.into_iter().flatten().map(|entry| entry.unwrap().path());
     let mut dirs: Vec<_> = dirs.filter(|path| path.join("cases").is_dir()).collect();
     dirs.sort();

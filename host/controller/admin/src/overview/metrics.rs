@@ -91,7 +91,7 @@ impl RouteMetrics {
             .collect();
 
         let now = process.clock.timestamp();
-        let closed = ClosedRoutes::find(&process.tracer, rendered, &render.output.findings, now);
+        let closed = ClosedRoutes::find(rendered, &render.output.findings, now);
         if let Some(error) = &closed.error {
             tracing::warn!(error, "the metric of closed routes is incomplete");
         }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_explain::{CurrentFacts, ListedRoute, ListedTarget, RouteList, RouteState, RouteStatus, RouteTracer};
+use haptic_explain::{CurrentFacts, ListedRoute, ListedTarget, RouteList, RouteState, RouteStatus};
 use haptic_model::{Finding, Plan, PlanId, SectionKind, ServerRecord, Severity};
 use haptic_stages::events::Render;
 use parking_lot::Mutex;
@@ -94,7 +94,7 @@ struct TargetEntry {
 
 impl RouteCache {
     /// Returns the list of a render, and calls `on_build` if it is new. This blocks, also while another view builds it.
-    pub(super) fn get(&self, render: &Render, tracer: &RouteTracer, on_build: impl FnOnce()) -> Arc<RouteList> {
+    pub(super) fn get(&self, render: &Render, on_build: impl FnOnce()) -> Arc<RouteList> {
         let rendered = &render.output.rendered;
         let findings = &render.output.findings;
         let mut cached = self.0.lock();
@@ -104,7 +104,7 @@ impl RouteCache {
         let list = known.map_or_else(
             || {
                 on_build();
-                Arc::new(RouteList::build(tracer, rendered, &render.snapshot, findings))
+                Arc::new(RouteList::build(rendered, &render.snapshot, findings))
             },
             |(_, list)| list,
         );

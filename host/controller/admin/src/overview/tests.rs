@@ -25,7 +25,6 @@ fn overview(cluster: Option<ClusterInfo>) -> Overview {
         manifests: watch::Sender::default().subscribe(),
         plugins: watch::Sender::default().subscribe(),
         config_state: None,
-        tracer: RouteTracer::new(&haptic_pipeline::testing::passing_gate().loader),
     });
     let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
     overview.set_active(IterationInfo {
@@ -273,7 +272,6 @@ fn reports_rejection_before_first_configuration_is_active() {
         manifests: watch::Sender::default().subscribe(),
         plugins: watch::Sender::default().subscribe(),
         config_state: None,
-        tracer: RouteTracer::new(&haptic_pipeline::testing::passing_gate().loader),
     });
     overview.record_initial_rejection(&[Finding::error(
         FindingCode::ConfigInvalid,

@@ -2,13 +2,8 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use haptic_explain::RouteTracer;
 use haptic_model::{Finding, FindingCode, ObjectRef};
-use haptic_pipeline::{
-    clock::WallClock,
-    compiled::ActiveConfig,
-    testing::{compile, passing_gate},
-};
+use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, testing::compile};
 use haptic_stages::{
     bus::EventBus,
     events::{Correlation, Event},
@@ -48,7 +43,6 @@ impl Fixture {
             manifests: watch::Sender::default().subscribe(),
             plugins: watch::Sender::default().subscribe(),
             config_state: None,
-            tracer: RouteTracer::new(&passing_gate().loader),
         });
         let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
         overview.set_active(IterationInfo {
@@ -225,14 +219,15 @@ async fn serves_the_same_data_as_json() {
     assert_eq!(lines["lines"]["matches"][0]["text"], "user x password ***");
     let route = json("/debug/explain?host=shop.example&path=/").await;
     assert!(
-        route["route"]["summary"].as_str().unwrap().contains("plugin `explain`"),
+        route["route"]["summary"]
+            .as_str()
+            .unwrap()
+            .contains("none of the route maps"),
         "{route}"
     );
     let routes = json("/debug/routes").await;
-    assert!(
-        routes["error"].as_str().unwrap().contains("plugin `explain`"),
-        "an empty list needs a reason: {routes}"
-    );
+    assert_eq!(routes["error"], Value::Null, "{routes}");
+    assert_eq!(routes["shown"], serde_json::json!([]), "{routes}");
     for path in [
         "/",
         "/?line=2",

@@ -5,15 +5,26 @@ use std::{collections::BTreeSet, sync::Arc};
 use haptic_model::Rendered;
 use haptic_pipeline::lookups::field;
 use haptic_store::{Object, Snapshot};
-use serde::Deserialize;
+
+const CLASS_REFERENCES: [ClassReference; 2] = [
+    ClassReference {
+        kind: "Ingress",
+        field: "ingressClassName",
+        class_kind: "IngressClass",
+    },
+    ClassReference {
+        kind: "Gateway",
+        field: "gatewayClassName",
+        class_kind: "GatewayClass",
+    },
+];
 
 /// A kind whose objects name a class.
-#[derive(Clone, Deserialize)]
-pub(super) struct ClassReference {
-    kind: String,
+struct ClassReference {
+    kind: &'static str,
     /// The field of `spec` with the name of the class.
-    field: String,
-    class_kind: String,
+    field: &'static str,
+    class_kind: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -28,20 +39,20 @@ pub(super) struct ClasslessObject {
     pub(super) class: MissingClass,
 }
 
-pub(super) fn find(references: &[ClassReference], rendered: &Rendered, snapshot: &Snapshot) -> Vec<ClasslessObject> {
+pub(super) fn find(rendered: &Rendered, snapshot: &Snapshot) -> Vec<ClasslessObject> {
     let mut found = Vec::new();
-    for reference in references {
-        let classes = snapshot.objects_by_kind(&reference.class_kind);
+    for reference in CLASS_REFERENCES {
+        let classes = snapshot.objects_by_kind(reference.class_kind);
         let classes: BTreeSet<_> = classes.map(|class| &*class.reference().name).collect();
-        for object in snapshot.objects_by_kind(&reference.kind) {
-            let name = field(object, &["spec", &reference.field]);
+        for object in snapshot.objects_by_kind(reference.kind) {
+            let name = field(object, &["spec", reference.field]);
             let has_class = match name.as_str() {
                 Some(name) => classes.contains(name),
                 None => !classes.is_empty(),
             };
             if !has_class {
                 let class = MissingClass {
-                    kind: reference.class_kind.clone(),
+                    kind: reference.class_kind.to_owned(),
                     name: name.as_str().map(str::to_owned),
                 };
                 let object = object.clone();

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_model::{Finding, ObjectRef, Rendered, Severity};
-use haptic_pipeline::{clock::Timestamp, lookups::batches::BatchItem as _, routes::InputEntry};
+use haptic_pipeline::{clock::Timestamp, routes::InputEntry};
 
 use super::{CurrentFacts, FaultsByBackend, RouteList, RouteState, read::Reader};
-use crate::RouteTracer;
 
 /// The routes of a render that the route list shows as closed.
 #[derive(Debug, Default)]
@@ -19,7 +18,7 @@ pub struct ClosedRoutes {
 
 impl ClosedRoutes {
     /// Reads only the namespaces with a finding that can close routes, which in most renders are none. This blocks.
-    pub fn find(tracer: &RouteTracer, rendered: &Rendered, findings: &[Finding], now: Timestamp) -> Self {
+    pub fn find(rendered: &Rendered, findings: &[Finding], now: Timestamp) -> Self {
         let closing = findings.iter().filter(|finding| may_close_routes(finding));
         let namespaces: BTreeSet<_> = closing.map(|finding| namespace(finding.object.as_ref())).collect();
         if namespaces.is_empty() {
@@ -29,7 +28,7 @@ impl ClosedRoutes {
         // The configuration and cluster-scoped objects concern all namespaces.
         let is_selected =
             |entry: &InputEntry| namespaces.contains("") || namespaces.contains(namespace(entry.object()));
-        let mut reader = Reader::new(tracer, rendered);
+        let mut reader = Reader::new(rendered);
         let routes = reader.read_some(is_selected);
 
         let list = RouteList::with_findings(findings);

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use haptic_model::{BindRecord, Digest, FileKind, FilePath, Finding, Rendered, SourceSpans};
 use haptic_store::{Object, Snapshot};
 
-use super::classes::{self, ClassReference, ClasslessObject};
+use super::classes::{self, ClasslessObject};
 
 pub(super) struct Inputs {
     /// The maps, crt-lists and certificates.
@@ -16,17 +16,11 @@ pub(super) struct Inputs {
     findings: Vec<Finding>,
     /// The objects that have findings.
     pub(super) faulty: Vec<Arc<Object>>,
-    pub(super) classes: Vec<ClassReference>,
     pub(super) classless: Vec<ClasslessObject>,
 }
 
 impl Inputs {
-    pub(super) fn new(
-        rendered: &Rendered,
-        snapshot: &Snapshot,
-        findings: &[Finding],
-        classes: Vec<ClassReference>,
-    ) -> Self {
+    pub(super) fn new(rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
         let files = || rendered.plan.files.iter();
         let read = files().filter(|(_, file)| matches!(file.kind, FileKind::Map | FileKind::CrtList | FileKind::Cert));
         let maps = files().filter(|(_, file)| file.kind == FileKind::Map);
@@ -44,8 +38,7 @@ impl Inputs {
                 .filter(|object| named.remove(object.reference()))
                 .cloned()
                 .collect(),
-            classless: classes::find(&classes, rendered, snapshot),
-            classes,
+            classless: classes::find(rendered, snapshot),
         }
     }
 }

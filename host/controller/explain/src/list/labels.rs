@@ -1,8 +1,7 @@
 //! Names the policies and filters of a target in a word or two. A label never has a value, which may be a credential.
 
-use route_model::{AccessControl, Block, Target};
-
-use crate::words::printable;
+use haptic_route_reader::{display::printable, has_rules};
+use route_model::{AccessControl, Target};
 
 pub(super) fn describe(target: &Target) -> Vec<String> {
     let own = AccessControl::from(target.policy.clone());
@@ -51,7 +50,7 @@ fn traffic_labels(target: &Target) -> impl Iterator<Item = &'static str> + use<>
         ),
         (filters.redirect.is_some(), "redirect"),
         (rewrites && filters.redirect.is_none(), "rewrite"),
-        (responds(target), "rules"),
+        (has_rules(target), "rules"),
         (edits_request || edits_response || policy.replace.is_some(), "headers"),
         (filters.cors.is_some() || filters.cors_pattern.is_some(), "CORS"),
         (policy.canary.is_some(), "canary"),
@@ -63,15 +62,6 @@ fn traffic_labels(target: &Target) -> impl Iterator<Item = &'static str> + use<>
         (filters.retries.is_some(), "retries"),
         (timeouts.iter().any(|timeout| timeout.is_some()), "timeouts"),
     ])
-}
-
-/// Returns whether the target has rules that may respond to a request.
-pub(super) fn responds(target: &Target) -> bool {
-    let policy = &target.policy;
-    !policy.rules.is_empty()
-        || [&policy.server, &policy.location]
-            .iter()
-            .any(|block| **block != Block::default())
 }
 
 fn access_control_labels(access: &AccessControl) -> impl Iterator<Item = &'static str> + use<> {

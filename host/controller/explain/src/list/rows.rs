@@ -1,87 +1,17 @@
 //! Derives the rows of the status page from the decoded routes.
 
-use crate::translation::Translation;
-use route_list::{Listener, MatchType, Protocol, Route};
-use route_model::{CLOSED_BACKEND, Rule, Target, text};
-use serde::{Serialize, de::IgnoredAny};
-
-use super::{
-    CLOSED_PATHS, DeclaredEntry, DecodedRoute, ROUTE_MAPS, ROUTES, entries, labels, listeners,
-    targets::{NO_ROUTE, WeightedTarget},
+use haptic_route_reader::{
+    CLOSED_PATHS, DeclaredEntry, DecodedRoute, EntryDecoder, ROUTES, RenderLookups, WeightedTarget, display::distinct,
+    has_rules, tcp_services,
 };
-use crate::render::RenderLookups;
+use route_list::{Listener, MatchType, Protocol, Route};
+use route_model::{CLOSED_BACKEND, CandidateText, DEFAULT_BACKEND, Rule, Target, text};
+
+use super::{ListedRoute, ListedTarget, RouteState, labels};
 
 const NEARBY: &str = "maps/nearby.map";
 /// The maps in which an Ingress without the library `annotations` has its policies, by the name of its backend.
 const POLICY_MAPS: [(&str, &str); 2] = [("maps/https-redirect.map", "HTTPS redirect"), ("maps/hsts.map", "HSTS")];
-/// A kind, the field of its `spec` that names its class, and the kind of that class.
-const CLASSES: [[&str; 3]; 2] = [
-    ["Ingress", "ingressClassName", "IngressClass"],
-    ["Gateway", "gatewayClassName", "GatewayClass"],
-];
-
-#[derive(Serialize)]
-pub(crate) struct RowSources {
-    /// The maps whose entries [`routes`] reads.
-    maps: Vec<&'static str>,
-    /// The routes that are in no map.
-    routes: Vec<RouteRow>,
-    /// The kinds whose objects have no effect without their class.
-    classes: [[&'static str; 3]; 2],
-}
-
-#[derive(Default, Serialize)]
-pub(crate) struct RouteRow {
-    /// The number of its entry.
-    entry: usize,
-    host: String,
-    path: String,
-    /// The start of the paths that it can match. `None` if it matches only `path`.
-    prefix: Option<String>,
-    #[serde(rename = "match")]
-    matching: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    listener: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    conditions: Vec<String>,
-    state: RouteState,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    policies: Vec<String>,
-    targets: Vec<RowTarget>,
-    /// The backends of its authentication services.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    dependencies: Vec<RowTarget>,
-    certificates: Vec<String>,
-    /// Whether it has no tests, so that the later parts of its entry get no requests.
-    is_final: bool,
-}
-
-#[derive(Clone, Copy, Default, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum RouteState {
-    #[default]
-    Active,
-    Closed,
-}
-
-#[derive(Default, Serialize)]
-struct RowTarget {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    backend: Option<String>,
-    /// The Service behind the backend, as `NAMESPACE/NAME`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    service: Option<String>,
-    /// Whether the route responds to all requests before they reach the backend.
-    is_bypassed: bool,
-    /// The status with which HAProxy responds in place of a backend.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    weight: Option<u64>,
-    /// The backends for single zones and nodes, which take requests in its place.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    copies: Vec<String>,
-}
 
 /// Which of the rarely used maps have entries. Empty ones are skipped, because each costs a lookup for every route.
 #[derive(Clone, Copy)]
@@ -91,33 +21,25 @@ struct OptionalMaps {
     policies: [bool; 2],
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> crate::translation::Result<RowSources> {
-    let services = super::tcp_services(&mut RenderLookups(translation));
-    Ok(RowSources {
-        maps: ROUTE_MAPS.into(),
-        routes: services.iter().map(RouteRow::from_route).collect(),
-        classes: CLASSES,
-    })
+/// Returns the routes that are in no map.
+pub(super) fn services(render: &mut RenderLookups<'_>) -> Vec<ListedRoute> {
+    tcp_services(render).iter().map(ListedRoute::from_route).collect()
 }
 
-pub(crate) fn routes(
-    translation: &mut Translation,
-    entries: Vec<DeclaredEntry>,
-) -> crate::translation::Result<Vec<RouteRow>> {
-    let render = &mut RenderLookups(translation);
+/// Returns the routes in those entries of one object that have the same key.
+pub(super) fn read(
+    render: &mut RenderLookups<'_>,
+    decoder: &EntryDecoder,
+    entries: &[DeclaredEntry],
+) -> Vec<ListedRoute> {
     let maps = OptionalMaps::find(render);
-    let listeners = listeners::find(render, &entries);
-    render.0.wait()?;
+    let routes: Vec<_> = entries.iter().flat_map(|entry| decoder.decode(render, entry)).collect();
 
     let mut rows = Vec::new();
-    for entries in entries.chunk_by(|first, second| first.owner == second.owner) {
-        let routes = entries::decode(render, entries, &listeners);
-        for decoded in routes.iter().filter(|decoded| !is_grpc_fallback(decoded, &routes)) {
-            rows.push(RouteRow::read(render, maps, decoded));
-        }
+    for decoded in routes.iter().filter(|decoded| !is_grpc_fallback(decoded, &routes)) {
+        rows.push(ListedRoute::read(render, maps, decoded));
     }
-    Ok(rows)
+    rows
 }
 
 /// A gRPC rule for all paths has two candidates: one for gRPC calls, and one for whatever no HTTPRoute takes.
@@ -126,23 +48,20 @@ fn is_grpc_fallback(decoded: &DecodedRoute<'_>, routes: &[DecodedRoute<'_>]) -> 
         return false;
     }
 
-    routes
-        .iter()
-        .filter(|calls| calls.entry.key == decoded.entry.key)
-        .any(|calls| {
-            let Some((last, rest)) = calls.route.matching.conditions.split_last() else {
-                return false;
-            };
-            let backends = decoded.targets.iter().map(WeightedTarget::backends);
-            last == "header content-type"
-                && rest == decoded.route.matching.conditions.as_slice()
-                && calls.targets.iter().map(WeightedTarget::backends).eq(backends)
-        })
+    routes.iter().any(|calls| {
+        let Some((last, rest)) = calls.route.matching.conditions.split_last() else {
+            return false;
+        };
+        let backends = decoded.targets.iter().map(WeightedTarget::backends);
+        last == "header content-type"
+            && rest == decoded.route.matching.conditions.as_slice()
+            && calls.targets.iter().map(WeightedTarget::backends).eq(backends)
+    })
 }
 
-// === impl RouteRow ===
+// === impl ListedRoute ===
 
-impl RouteRow {
+impl ListedRoute {
     fn from_route(route: &Route) -> Self {
         Self {
             host: route.host.clone(),
@@ -153,9 +72,9 @@ impl RouteRow {
             targets: route
                 .backends
                 .iter()
-                .map(|backend| RowTarget {
+                .map(|backend| ListedTarget {
                     service: Some(format!("{}/{}", backend.namespace, backend.service)),
-                    ..RowTarget::new(&backend.name, backend.weight)
+                    ..ListedTarget::new(&backend.name, backend.weight)
                 })
                 .collect(),
             ..Self::default()
@@ -169,11 +88,7 @@ impl RouteRow {
             row.prefix = Some(decoded.literal_path.clone());
         }
         row.certificates.clone_from(&decoded.certificates);
-        let has_tests = decoded.value.starts_with('?')
-            && decoded
-                .value
-                .split_once('>')
-                .is_some_and(|(tests, _)| tests.contains('&'));
+        let has_tests = CandidateText::parse(decoded.value).is_some_and(CandidateText::has_tests);
         row.is_final = decoded.entry.map == ROUTES && !has_tests;
         if decoded.is_passthrough {
             row.matching.push_str(" passthrough");
@@ -189,14 +104,14 @@ impl RouteRow {
                 maps.closed_paths && is_under_closed_path(render, decoded, weighted),
             );
         }
-        row.policies = crate::translation::distinct(row.policies);
+        row.policies = distinct(row.policies);
 
         for target in row.targets.iter_mut().filter(|_| maps.nearby) {
             let copies = target
                 .backend
                 .iter()
                 .flat_map(|name| render.starting_with(NEARBY, &format!("{name}|")));
-            target.copies = crate::translation::distinct(copies.map(|entry| entry.value).collect());
+            target.copies = distinct(copies.map(|entry| entry.value).collect());
         }
         row
     }
@@ -222,7 +137,7 @@ impl RouteRow {
         for destination in outer.chain(&target.policy.auth).map(|auth| &auth.destination) {
             // All destinations outside the cluster share a backend, whose counters say nothing about one of them.
             if destination.name.is_none() && destination.address.is_none() {
-                self.dependencies.push(RowTarget::new(&destination.backend, None));
+                self.dependencies.push(ListedTarget::new(&destination.backend, None));
             }
         }
     }
@@ -231,7 +146,7 @@ impl RouteRow {
         let target = &weighted.target;
         let is_closed = is_under_closed_path || target.backend == CLOSED_BACKEND;
         if is_closed {
-            self.state = RouteState::Closed;
+            self.declared_state = RouteState::Closed;
         }
 
         let status = match target.backend.as_str() {
@@ -239,23 +154,23 @@ impl RouteRow {
             _ if target.filters.redirect.is_some() => target.filters.redirect,
             "haptic-invalid" => Some(500),
             "haptic-unavailable" => Some(503),
-            NO_ROUTE if labels::responds(target) => return,
-            NO_ROUTE => Some(404),
+            DEFAULT_BACKEND if has_rules(target) => return,
+            DEFAULT_BACKEND => Some(404),
             _ => None,
         };
         if status.is_some() {
-            self.targets.push(RowTarget {
+            self.targets.push(ListedTarget {
                 status,
                 weight: weighted.weight,
-                ..RowTarget::default()
+                ..ListedTarget::default()
             });
             return;
         }
 
         for (name, weight) in weighted.backends() {
-            self.targets.push(RowTarget {
+            self.targets.push(ListedTarget {
                 is_bypassed: always_responds(target),
-                ..RowTarget::new(name, weight)
+                ..ListedTarget::new(name, weight)
             });
         }
     }
@@ -344,7 +259,7 @@ fn is_closed_for(
         && keys.flat_map(|key| render.prefixes(CLOSED_PATHS, &key)).count() > 0
 }
 
-impl RowTarget {
+impl ListedTarget {
     fn new(backend: &str, weight: Option<u64>) -> Self {
         Self {
             backend: Some(backend.to_owned()),
@@ -356,7 +271,7 @@ impl RowTarget {
 }
 
 impl OptionalMaps {
-    fn find(render: &mut RenderLookups<'_>) -> Self {
+    fn find(render: &RenderLookups<'_>) -> Self {
         Self {
             closed_paths: render.has_entries(CLOSED_PATHS),
             nearby: render.has_entries(NEARBY),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use haptic_model::{ObjectRef, Plan, ServerFault};
 use haptic_pipeline::clock::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::{ListedRoute, ListedTarget, RouteList, classes::MissingClass};
 
@@ -42,7 +42,7 @@ pub struct RouteStatus {
 }
 
 /// The states, from the worst to the best.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RouteState {
     /// Requests get 403, because the route's access control cannot be enforced.

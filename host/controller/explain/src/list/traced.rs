@@ -6,7 +6,7 @@ use haptic_pipeline::{clock::Timestamp, routes::InputEntry};
 use serde::Serialize;
 
 use super::{CurrentFacts, FaultsByBackend, RouteList, RouteStatus, read::Reader};
-use crate::{Explainer, RouteQuery, RouteResult, RouteState, RouteTracer};
+use crate::{Explainer, RouteQuery, RouteResult, RouteState};
 
 #[derive(Clone, Debug, Serialize)]
 pub struct TracedRequest {
@@ -28,21 +28,15 @@ pub struct TracedRoute {
 
 impl Explainer<'_> {
     /// Traces a request, and derives the states of its routes as the route list does.
-    pub fn trace(
-        &self,
-        tracer: &RouteTracer,
-        query: &RouteQuery,
-        now: Timestamp,
-        faults: &FaultsByBackend,
-    ) -> TracedRequest {
-        let result = self.route(tracer, query);
+    pub fn trace(&self, query: &RouteQuery, now: Timestamp, faults: &FaultsByBackend) -> TracedRequest {
+        let result = self.route(query);
         let candidates = result.trace.listeners.iter().flat_map(|listener| &listener.candidates);
         let matching = candidates.map(|candidate| &candidate.entry).chain(&result.trace.entry);
         let matching: Vec<_> = matching.collect();
         let is_matching = |entry: &InputEntry| matching.iter().any(|found| entry.is_at(&found.map, &found.key));
 
         let mut list = RouteList::with_findings(&self.rendered.findings);
-        list.add(Reader::new(tracer, self.rendered).read_some(is_matching), self.rendered);
+        list.add(Reader::new(self.rendered).read_some(is_matching), self.rendered);
 
         let plan = &self.rendered.plan;
         let routes = list.routes.iter().map(|(route, _)| TracedRoute {

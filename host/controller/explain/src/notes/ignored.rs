@@ -1,16 +1,13 @@
 //! Explains why an object has neither output nor findings.
 
+use haptic_route_reader::display::printable;
 use serde_json::Value;
 
-use crate::words::printable;
-
 /// Returns `None` for a kind that declares no routes, such as an ExternalName Service.
-pub(crate) fn reason(object: Value) -> Option<String> {
-    let spec = &object["spec"];
-    let kind = object["kind"].as_str()?;
+pub(super) fn reason(kind: &str, spec: &Value, annotations: &Value) -> Option<String> {
     let class = spec["ingressClassName"]
         .as_str()
-        .or(object["annotations"]["kubernetes.io/ingress.class"].as_str());
+        .or(annotations["kubernetes.io/ingress.class"].as_str());
     Some(printable(&match (kind, class) {
         ("Service", _) => return None,
         ("Ingress", Some(class)) => format!("its class {class} is not an IngressClass of this controller"),

@@ -63,7 +63,7 @@ fn render(objects: &str, ingresses: &[Value]) -> Fixture {
 
 fn list(fixture: &Fixture) -> RouteList {
     let rendered = &fixture.rendered;
-    let list = RouteList::build(&fixture.tracer, rendered, &fixture.snapshot, &rendered.findings);
+    let list = RouteList::build(rendered, &fixture.snapshot, &rendered.findings);
     assert_eq!(list.error, None);
     list
 }
@@ -94,9 +94,7 @@ fn summary(status: &RouteStatus) -> (RouteState, Vec<(CauseCode, &str)>) {
 fn status(fixture: &Fixture, list: &RouteList, url: &str, facts: CurrentFacts<'_>) -> RouteStatus {
     let (_, listed) = search(fixture, list, url, facts).remove(0);
     let query = RouteQuery::new(url, "");
-    let traced = fixture
-        .explainer()
-        .trace(&fixture.tracer, &query, facts.now, facts.faults);
+    let traced = fixture.explainer().trace(&query, facts.now, facts.faults);
 
     let statuses: Vec<_> = traced.routes.iter().map(|route| summary(&route.status)).collect();
     assert_eq!(statuses, [summary(&listed)], "{url}");

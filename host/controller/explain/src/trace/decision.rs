@@ -2,23 +2,23 @@
 
 use std::collections::BTreeSet;
 
+use haptic_route_reader::{
+    RenderLookups,
+    display::{decode, printable},
+};
 use request_engine::{
     CLOSED_PATH_BACKEND, Environment as _, Forward, FoundRoute, INVALID_BACKEND, IncomingRequest, Interrupt, Pending,
-    Stage, TargetText,
+    Stage,
 };
-use route_model::{CLOSED_BACKEND, Target};
-use serde::Serialize;
+use route_model::{CLOSED_BACKEND, DEFAULT_BACKEND, Target, TargetText};
 
-use crate::{
+use super::{
     effects::EffectDetails,
-    environment::{Lookup, OfflineEnvironment, Scenario},
+    environment::{OfflineEnvironment, Scenario, TriedLookup},
     frontend::Frontend,
-    render::RenderLookups,
-    tables::decode,
-    words::printable,
 };
+use crate::route::{Action, Decision};
 
-const DEFAULT_BACKEND: &str = "haptic-default";
 /// The backends of the bundled libraries that respond themselves.
 const RESPONDERS: [(&str, u16); 5] = [
     ("haptic-ambiguous", 400),
@@ -30,61 +30,32 @@ const RESPONDERS: [(&str, u16); 5] = [
 
 /// The socket on which a request arrives.
 #[derive(Clone, Copy)]
-pub(crate) struct Socket<'a> {
+pub(super) struct Socket<'a> {
     /// The name of the bind, or `None` for the ports of the Ingresses.
-    pub(crate) name: Option<&'a str>,
-    pub(crate) protocol: Protocol,
+    pub(super) name: Option<&'a str>,
+    pub(super) protocol: Protocol,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Protocol {
+pub(super) enum Protocol {
     Http,
     Https,
     /// TCP or TLS.
     Stream,
 }
 
-#[derive(Serialize)]
-pub(crate) struct Decision {
-    steps: Vec<String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub(crate) route: String,
-    #[serde(flatten)]
-    pub(crate) action: Action,
-    /// The action in words.
-    summary: String,
-    /// Whether another object of the route's namespace has closed the path.
-    #[serde(skip)]
-    pub(crate) is_closed_by_namespace: bool,
-}
-
-#[derive(Serialize)]
-#[serde(tag = "action", rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(crate) enum Action {
-    Forward {
-        backend: String,
-        target: Option<String>,
-        edited_headers: BTreeSet<String>,
-    },
-    Reply {
-        status: u16,
-        location: Option<String>,
-    },
-    Close,
-}
-
 /// A decision, and how the engine has found its route.
-pub(crate) struct EngineRun {
-    pub(crate) decision: Decision,
-    pub(crate) found: FoundRoute,
-    pub(crate) tried: Vec<Lookup>,
-    pub(crate) details: EffectDetails,
+pub(super) struct EngineRun {
+    pub(super) decision: Decision,
+    pub(super) found: FoundRoute,
+    pub(super) tried: Vec<TriedLookup>,
+    pub(super) details: EffectDetails,
 }
 
 impl Frontend {
     /// Runs the request through the engine. With a scenario, it also records the details of all effects, and does not
     /// mask the values of query parameters.
-    pub(crate) fn run(
+    pub(super) fn run(
         &self,
         render: &mut RenderLookups<'_>,
         socket: Socket<'_>,
@@ -111,7 +82,7 @@ impl Frontend {
         }
         let decision = Decision {
             steps: std::mem::take(&mut environment.steps),
-            route: decode(target.route),
+            route: Some(decode(target.route)).filter(|route| !route.is_empty()),
             summary: action.describe(),
             action,
             is_closed_by_namespace: target.backend == CLOSED_PATH_BACKEND,
@@ -128,7 +99,7 @@ impl Frontend {
         &self,
         environment: &mut OfflineEnvironment<'_, '_>,
         socket: &str,
-    ) -> (FoundRoute, Vec<Lookup>, Action) {
+    ) -> (FoundRoute, Vec<TriedLookup>, Action) {
         environment.note(format_args!("a connection arrives from {}", self.sent.client));
         let found = self
             .engine
@@ -142,7 +113,7 @@ impl Frontend {
             Some(backend) if backend_status(backend).is_none() => Action::Forward {
                 backend: backend.to_owned(),
                 target: None,
-                edited_headers: BTreeSet::new(),
+                edited_headers: Vec::new(),
             },
             _ => Action::Close,
         };
@@ -153,7 +124,7 @@ impl Frontend {
         &self,
         environment: &mut OfflineEnvironment<'_, '_>,
         mut request: IncomingRequest<'_>,
-    ) -> (FoundRoute, Vec<Lookup>, Action) {
+    ) -> (FoundRoute, Vec<TriedLookup>, Action) {
         let scheme = if request.connection.is_tls { "https" } else { "http" };
         let url = format!("{scheme}://{}{}", self.sent.authority, self.sent_target);
         environment.note(format_args!(
@@ -249,11 +220,11 @@ impl Action {
             return Self::Reply { status, location: None };
         }
         // The values of headers may be credentials.
-        let edited_headers = forward.headers.names().map(lossy).collect();
+        let edited_headers: BTreeSet<_> = forward.headers.names().map(lossy).collect();
         Self::Forward {
             backend: printable(backend),
             target: Some(target),
-            edited_headers,
+            edited_headers: edited_headers.into_iter().collect(),
         }
     }
 
@@ -264,7 +235,7 @@ impl Action {
                 target,
                 edited_headers,
             } => {
-                let names = edited_headers.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+                let names = edited_headers.join(", ");
                 let edits = if names.is_empty() {
                     names
                 } else {

@@ -4,46 +4,48 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::Translation;
+use haptic_route_reader::RenderLookups;
 use request_engine::{Action, Decision, Field, HeaderEdits, Headers, ReplyBody, Subrequest};
 use route_model::Target;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::{
-    decision::{self, Protocol, Socket},
+use super::{
+    decision::{Protocol, Socket},
     environment::{OfflineEnvironment, Scenario},
-    frontend::{Frontend, SentRequest},
-    render::RenderLookups,
+    frontend::Frontend,
 };
+use crate::{RouteQuery, route};
 
 /// The headers of the response that every backend is assumed to send.
 const BACKEND_RESPONSE: &[u8] = b"server: backend\nx-powered-by: backend\n";
 
-#[derive(Deserialize)]
+/// A request, with assumptions about all that it does not determine.
+#[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct EffectsRequest {
-    request: SentRequest,
+pub struct EffectsRequest {
+    request: RouteQuery,
     scenario: Scenario,
     /// The port of a Gateway with its own address, as `NAMESPACE/NAME:PORT`.
     socket: Option<String>,
 }
 
-#[derive(Serialize)]
-pub(crate) struct Effects {
-    route: String,
+/// All that happens to a request.
+#[derive(Clone, Debug, Serialize)]
+pub struct Effects {
+    /// Empty if no route takes the request.
+    pub route: String,
     #[serde(flatten)]
-    action: decision::Action,
+    pub action: route::Action,
     /// Everything else that the route does, by aspect.
-    details: EffectDetails,
+    pub details: BTreeMap<String, String>,
 }
 
-#[derive(Default, Serialize)]
-pub(crate) struct EffectDetails(BTreeMap<String, String>);
+#[derive(Default)]
+pub(super) struct EffectDetails(BTreeMap<String, String>);
 
-pub(crate) fn list(translation: &mut Translation, probe: EffectsRequest) -> crate::translation::Result<Effects> {
-    let render = &mut RenderLookups(translation);
-    let frontend = Frontend::new(render, probe.request)?;
+pub(crate) fn list(render: &mut RenderLookups<'_>, probe: EffectsRequest) -> Effects {
+    let frontend = Frontend::new(render, probe.request);
     let (scheme, protocol) = if frontend.sent.is_https {
         ("https", Protocol::Https)
     } else {
@@ -62,23 +64,24 @@ pub(crate) fn list(translation: &mut Translation, probe: EffectsRequest) -> crat
         },
         Some(probe.scenario),
     );
-    Ok(Effects {
-        route: run.decision.route,
+
+    Effects {
+        route: run.decision.route.unwrap_or_default(),
         action: run.decision.action,
-        details: run.details,
-    })
+        details: run.details.0,
+    }
 }
 
 impl EffectDetails {
     /// Appends a text to the entry for an aspect, such as `HSTS`. An empty text is ignored.
-    pub(crate) fn add(&mut self, aspect: &str, text: &str) {
+    pub(super) fn add(&mut self, aspect: &str, text: &str) {
         if !text.is_empty() {
             let all = self.0.entry(aspect.to_owned()).or_default();
             all.extend([if all.is_empty() { "" } else { "; " }, text]);
         }
     }
 
-    pub(crate) fn add_subrequest(&mut self, aspect: &str, request: &Subrequest) {
+    pub(super) fn add_subrequest(&mut self, aspect: &str, request: &Subrequest) {
         let server = request.remote.as_ref().map_or(request.backend.clone(), |remote| {
             format!("{}:{}", remote.name, remote.port)
         });
@@ -90,7 +93,7 @@ impl EffectDetails {
     }
 
     /// Adds what the rules of the frontend do for a target, with or without the engine.
-    pub(crate) fn add_target(&mut self, target: &Target, hsts: Option<&str>, is_forwarded: bool) {
+    pub(super) fn add_target(&mut self, target: &Target, hsts: Option<&str>, is_forwarded: bool) {
         let Target { filters, policy, .. } = target;
         self.add(
             "HSTS",
@@ -150,7 +153,7 @@ impl EffectDetails {
 }
 
 impl OfflineEnvironment<'_, '_> {
-    pub(crate) fn add_decision(&mut self, decision: &Decision) {
+    pub(super) fn add_decision(&mut self, decision: &Decision) {
         self.details
             .add("access log", if decision.is_silent { "off" } else { "" });
         let response = match &decision.action {

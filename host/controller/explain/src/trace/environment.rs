@@ -1,10 +1,8 @@
 //! The request engine's environment: the maps of a render, and services that admit every request.
-//!
-//! A lookup whose result the host has not supplied yet finds nothing, so that one run can request many lookups. The
-//! host then repeats the run with their results.
 
 use std::{fmt::Arguments, rc::Rc};
 
+use haptic_route_reader::{FoundEntry, RenderLookups, display::printable};
 use request_engine::{
     CheckCall, CheckResult, Environment, FirewallVerdict, GroupRanges, HeaderEdits, Headers, Interrupt, MapName,
     Search, Subrequest, Subresponse, TargetEdit, TlsSession,
@@ -14,29 +12,26 @@ use request_engine::{
 use route_model::text;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    effects::EffectDetails,
-    render::{MapEntry, RenderLookups},
-    words::printable,
-};
+use super::{effects::EffectDetails, pcre};
+use crate::route::{Lookup, MatchKind};
 
-pub(crate) struct OfflineEnvironment<'a, 'r> {
-    pub(crate) render: &'a mut RenderLookups<'r>,
+pub(super) struct OfflineEnvironment<'a, 'r> {
+    pub(super) render: &'a mut RenderLookups<'r>,
     /// The SNI name, or `None` without TLS.
     server_name: Option<&'a str>,
-    pub(crate) is_moved_path: bool,
-    pub(crate) steps: Vec<String>,
+    pub(super) is_moved_path: bool,
+    pub(super) steps: Vec<String>,
     /// The lookups of plain paths, and the patterns that have matched.
-    pub(crate) tried: Vec<Lookup>,
-    latest: Option<MapEntry>,
-    pub(crate) scenario: Option<Scenario>,
-    pub(crate) details: EffectDetails,
+    pub(super) tried: Vec<TriedLookup>,
+    latest: Option<FoundEntry>,
+    pub(super) scenario: Option<Scenario>,
+    pub(super) details: EffectDetails,
 }
 
 /// The assumptions of a run about everything that the request does not determine.
-#[derive(Clone, Copy, Deserialize)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Scenario {
+pub(super) struct Scenario {
     /// The position of each random number in its range, from 0 to 999.
     draw: u64,
     /// The response of an authentication service.
@@ -44,44 +39,24 @@ pub(crate) struct Scenario {
     has_certificate: bool,
 }
 
-#[derive(Serialize)]
-pub(crate) struct Lookup {
-    map: &'static str,
-    key: String,
-    by: MatchKind,
-    found: bool,
-    #[serde(skip)]
-    pub(crate) entry: Option<MapEntry>,
-    #[serde(skip)]
-    pub(crate) pattern: Option<String>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-enum MatchKind {
-    Exact,
-    PrefixItself,
-    Prefix,
-    Host,
-    Pattern,
+/// A lookup of the engine, with what it has found.
+pub(super) struct TriedLookup {
+    pub(super) shown: Lookup,
+    pub(super) entry: Option<FoundEntry>,
+    pub(super) pattern: Option<String>,
 }
 
 impl<'a, 'r> OfflineEnvironment<'a, 'r> {
-    pub(crate) fn new(render: &'a mut RenderLookups<'r>, server_name: Option<&'a str>) -> Self {
-        let steps = Vec::new();
-        let tried = Vec::new();
-        let latest = None;
-        let scenario = None;
-        let details = EffectDetails::default();
+    pub(super) fn new(render: &'a mut RenderLookups<'r>, server_name: Option<&'a str>) -> Self {
         Self {
             render,
             server_name,
             is_moved_path: false,
-            steps,
-            tried,
-            latest,
-            scenario,
-            details,
+            steps: Vec::new(),
+            tried: Vec::new(),
+            latest: None,
+            scenario: None,
+            details: EffectDetails::default(),
         }
     }
 
@@ -106,8 +81,7 @@ impl Environment for OfflineEnvironment<'_, '_> {
             return Ok(None);
         }
         let key = String::from_utf8_lossy(key).into_owned();
-        // A key that starts with `@` names a fragment. An exact lookup reuses the result that `tables.rs` has
-        // requested.
+        // A key that starts with `@` names a fragment, for which an exact lookup is quicker.
         let entry = if map.is_prefix() && !key.starts_with('@') {
             self.render.prefixes(map.file(), &key).into_iter().next()
         } else {
@@ -121,11 +95,13 @@ impl Environment for OfflineEnvironment<'_, '_> {
             _ => None,
         };
         let found = entry.is_some();
-        self.tried.extend(by.map(|by| Lookup {
-            map: map.file(),
-            key,
-            by,
-            found,
+        self.tried.extend(by.map(|by| TriedLookup {
+            shown: Lookup {
+                map: map.file().to_owned(),
+                key,
+                by,
+                found,
+            },
             entry: entry.clone(),
             pattern: None,
         }));
@@ -141,12 +117,12 @@ impl Environment for OfflineEnvironment<'_, '_> {
     }
 
     fn search(&mut self, _: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
-        let groups = match self.render.search(&search.source(), search.subject) {
+        let groups = match pcre::search(self.render, &search.source(), search.subject) {
             Err(request_engine::EngineError::Backtracking) => search.in_linear_time()?,
             result => result?,
         };
         // The key of an Ingress's pattern is `HOST~PATTERN`, and the engine matches it right after its lookup.
-        let decode_pattern = |entry: &MapEntry| text::decode(entry.key.split_once('~')?.1);
+        let decode_pattern = |entry: &FoundEntry| text::decode(entry.key.split_once('~')?.1);
         let map = MapName::PathRegexTargets.file();
         if let Some(entry) = self.latest.take()
             && groups.is_some()
@@ -155,11 +131,13 @@ impl Environment for OfflineEnvironment<'_, '_> {
         {
             let key = entry.key.clone();
             let pattern = Some(search.pattern.to_owned());
-            self.tried.push(Lookup {
-                map,
-                key,
-                by: MatchKind::Pattern,
-                found: true,
+            self.tried.push(TriedLookup {
+                shown: Lookup {
+                    map: map.to_owned(),
+                    key,
+                    by: MatchKind::Pattern,
+                    found: true,
+                },
                 entry: Some(entry),
                 pattern,
             });

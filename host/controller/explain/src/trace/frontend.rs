@@ -1,50 +1,34 @@
 //! A request in a frontend of the bundled libraries, with the engine that runs its stages.
 
-use std::{fmt::Write as _, net::IpAddr};
+use std::fmt::Write as _;
 
+use haptic_route_reader::RenderLookups;
 use request_engine::{
     BodyState, Connection, Engine, EngineSettings, FoundRoute, Headers, IncomingRequest, Interrupt, StageSettings,
     Variables, inspection,
 };
 use route_model::text;
-use serde::Deserialize;
 
-use crate::{environment::OfflineEnvironment, render::RenderLookups};
-
-/// A request as the client sends it.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(crate) struct SentRequest {
-    pub(crate) method: String,
-    pub(crate) is_https: bool,
-    /// The value of the `Host` header.
-    pub(crate) authority: String,
-    pub(crate) host: String,
-    pub(crate) path: String,
-    /// Empty, or the query with its `?`.
-    pub(crate) query: String,
-    /// The names are in lower case.
-    pub(crate) headers: Vec<(String, String)>,
-    pub(crate) client: IpAddr,
-}
+use super::environment::OfflineEnvironment;
+use crate::RouteQuery;
 
 /// A request in the frontend of a render.
-pub(crate) struct Frontend {
-    pub(crate) engine: Engine,
-    pub(crate) sent: SentRequest,
+pub(super) struct Frontend {
+    pub(super) engine: Engine,
+    pub(super) sent: RouteQuery,
     /// The path under which the request's routes are listed.
-    pub(crate) path: String,
+    pub(super) path: String,
     /// The path and the query as the client sends them.
-    pub(crate) sent_target: String,
+    pub(super) sent_target: String,
     /// Whether the target and the headers exceed `max_header_bytes`.
-    pub(crate) is_oversized: bool,
+    pub(super) is_oversized: bool,
     header_lines: String,
 }
 
 impl Frontend {
-    pub(crate) fn new(render: &mut RenderLookups<'_>, mut sent: SentRequest) -> crate::translation::Result<Self> {
+    pub(super) fn new(render: &RenderLookups<'_>, mut sent: RouteQuery) -> Self {
         let settings = read_settings(render);
-        render.0.wait()?;
+
         // A client escapes bytes above 127.
         sent.path = text::encode_path(&sent.path);
         let normal = settings
@@ -58,7 +42,8 @@ impl Frontend {
             let _ = writeln!(header_lines, "{name}: {value}");
         }
         let head_bytes = sent.path.len() + sent.query.len() + header_lines.len();
-        Ok(Self {
+
+        Self {
             is_oversized: head_bytes > settings.max_target_bytes,
             engine: Engine::new(settings),
             path: normal
@@ -67,11 +52,11 @@ impl Frontend {
             sent_target: [&*sent.path, &sent.query].concat(),
             header_lines,
             sent,
-        })
+        }
     }
 
     /// Returns the request as it arrives at the bind named `socket`, or at the ports of the Ingresses for `None`.
-    pub(crate) fn request<'a>(&'a self, socket: Option<&'a str>, is_tls: bool) -> IncomingRequest<'a> {
+    pub(super) fn request<'a>(&'a self, socket: Option<&'a str>, is_tls: bool) -> IncomingRequest<'a> {
         let connection = Connection {
             socket: socket.unwrap_or_default(),
             is_tls,
@@ -102,14 +87,14 @@ impl Frontend {
     }
 
     /// Returns the shared Gateway that owns the request's host on the ports of the Ingresses.
-    pub(crate) fn find_shared_gateway(&self, render: &mut RenderLookups<'_>) -> Result<Option<String>, Interrupt> {
+    pub(super) fn find_shared_gateway(&self, render: &mut RenderLookups<'_>) -> Result<Option<String>, Interrupt> {
         let environment = &mut OfflineEnvironment::new(render, None);
         let gateway = Engine::find_shared_gateway(environment, self.sent.host.as_bytes(), self.path.as_bytes())?;
         Ok(gateway.map(|gateway| gateway.to_string()))
     }
 }
 
-fn read_settings(render: &mut RenderLookups<'_>) -> EngineSettings {
+fn read_settings(render: &RenderLookups<'_>) -> EngineSettings {
     // A custom main template may include neither the normalization rules nor the request engine.
     let normalizes_by_rules = render.config_contains("normalize-uri path-strip-dotdot");
     let has_engine = render.config_contains("lua.decide");

@@ -1,62 +1,46 @@
-//! Lists the candidates for a host and path in the route tables. `route.rs` in the crate `route-model` has the formats.
+//! Lists the candidates for a host and path in the route tables.
 
-use std::{collections::BTreeMap, iter::repeat};
+use std::collections::BTreeMap;
 
-use route_model::{Fragments, Target, text};
-use serde::Serialize;
+use haptic_route_reader::{
+    FoundEntry, LISTENERS, ROUTES, RenderLookups,
+    display::{INVALID_TEST, decode},
+};
+use route_model::{CandidateText, Operator, Subject, Target, TargetText, TestText, WeightedText, text};
 
-use crate::{
-    decision::{Decision, Protocol, Socket},
+use super::{
+    decision::{Protocol, Socket},
     frontend::Frontend,
-    patterns,
-    render::{Backend, MapEntry, RenderLookups},
-    words,
+    patterns, words,
+};
+use crate::{
+    LineOrigin,
+    route::{Candidate, CandidateTarget, ListenerRoutes, RouteBackend, RouteEntry},
 };
 
-const LISTENERS: &str = "maps/listeners.map";
-const ROUTES: &str = "maps/routes.map";
 /// The settings with the ports on which clients may reach the Ingresses.
 const INGRESS_PORTS: [&str; 3] = ["http_port", "https_port", "public_https_port"];
-
-#[derive(Serialize)]
-pub(crate) struct ListenerRoutes {
-    listener: String,
-    socket: String,
-    candidates: Vec<Candidate>,
-    /// `None` if the listener gets no requests for the host.
-    pub(crate) decision: Option<Decision>,
-}
-
-#[derive(Serialize)]
-struct Candidate {
-    route: String,
-    conditions: Vec<String>,
-    /// Empty if the candidate only points to a pattern in another entry.
-    targets: Vec<WeightedTarget>,
-    entry: MapEntry,
-    /// The regular expression that the path must match.
-    #[serde(skip)]
-    pattern: Option<String>,
-}
+/// The sizes that a target and a listed server take in a trace. They count towards its budget, which limits its memory.
+const TARGET_BYTES: usize = 1024;
+const SERVER_BYTES: usize = 128;
 
 /// A port on which only a Gateway listens.
-pub(crate) struct GatewayPort {
-    pub(crate) number: u16,
+pub(super) struct GatewayPort {
+    pub(super) number: u16,
     /// The name of its bind.
-    pub(crate) socket: String,
+    pub(super) socket: String,
 }
 
-#[derive(Serialize)]
-struct WeightedTarget {
-    name: String,
-    weight: u32,
-    filters: Vec<String>,
-    policies: Vec<String>,
-    backend: Option<Backend>,
+/// Returns `None` if no template declares the backend with `backend()`.
+pub(super) fn find_backend(render: &mut RenderLookups<'_>, name: &str) -> Option<RouteBackend> {
+    let record = render.backend(name)?;
+    let backend = RouteBackend::from_record(&record);
+    render.spend(backend.servers.len() * SERVER_BYTES);
+    Some(backend)
 }
 
 /// Returns the port in the request's host, if it is a Gateway's. One with its own address may also use 80 and 443.
-pub(crate) fn gateway_port(render: &mut RenderLookups<'_>, frontend: &Frontend) -> Option<GatewayPort> {
+pub(super) fn gateway_port(render: &mut RenderLookups<'_>, frontend: &Frontend) -> Option<GatewayPort> {
     let number: u16 = frontend.sent.authority.rsplit_once(':')?.1.parse().ok()?;
     if matches!(number, 80 | 443) || INGRESS_PORTS.iter().any(|name| render.setting(name) == number) {
         return None;
@@ -89,7 +73,7 @@ fn find_listeners<'a>(render: &mut RenderLookups<'_>, names: &'a [String]) -> BT
 }
 
 /// Returns the routes whose regular expression was entered in place of a path.
-pub(crate) fn pattern_routes(
+pub(super) fn pattern_routes(
     render: &mut RenderLookups<'_>,
     frontend: &Frontend,
     names: &[String],
@@ -122,7 +106,7 @@ pub(crate) fn pattern_routes(
 /// Returns the candidate routes of each listener for the request's host. `names` are the host names that match the
 /// request, and `shared_gateway` is the Gateway that owns its host on the ports of the Ingresses. With a `port`,
 /// only the listeners on it count.
-pub(crate) fn listener_routes(
+pub(super) fn listener_routes(
     render: &mut RenderLookups<'_>,
     frontend: &Frontend,
     names: &[String],
@@ -173,7 +157,7 @@ pub(crate) fn listener_routes(
 }
 
 /// Returns the candidates of an entry in the path maps.
-pub(crate) fn default_listener_routes(render: &mut RenderLookups<'_>, entry: &MapEntry) -> ListenerRoutes {
+pub(super) fn default_listener_routes(render: &mut RenderLookups<'_>, entry: &FoundEntry) -> ListenerRoutes {
     let candidates = Candidate::parse(render, &entry.value, entry).into_iter().collect();
     ListenerRoutes {
         listener: "default".to_owned(),
@@ -207,18 +191,18 @@ fn candidates(render: &mut RenderLookups<'_>, listener: &str, names: &[String], 
 }
 
 /// Returns the candidates of a line, up to the first without conditions.
-fn parse_candidates(render: &mut RenderLookups<'_>, entry: &MapEntry) -> Vec<Candidate> {
+fn parse_candidates(render: &mut RenderLookups<'_>, entry: &FoundEntry) -> Vec<Candidate> {
     let mut candidates = Vec::new();
-    for (text, entry) in pages(render, entry)
-        .iter()
-        .flat_map(|page| page.value.split('^').zip(repeat(page)))
-    {
-        candidates.extend(Candidate::parse(render, text, entry));
-        if candidates
-            .last()
-            .is_some_and(|candidate| candidate.conditions.is_empty())
-        {
-            break;
+    for page in pages(render, entry) {
+        for text in CandidateText::split(&page.value) {
+            let Some(candidate) = Candidate::parse(render, text, &page) else {
+                continue;
+            };
+            let is_final = candidate.conditions.is_empty();
+            candidates.push(candidate);
+            if is_final {
+                return candidates;
+            }
         }
     }
     candidates
@@ -248,92 +232,95 @@ fn patterns_before(
 }
 
 /// Returns the entries over which the candidates of a line are split. Each gets the line's key, which names the path.
-fn pages(render: &mut RenderLookups<'_>, entry: &MapEntry) -> Vec<MapEntry> {
-    if !entry.value.starts_with("?@") {
-        return vec![entry.clone()];
-    }
-    let page = |text: &str| match text.strip_prefix('?') {
-        Some(key) => Some(MapEntry {
+fn pages(render: &mut RenderLookups<'_>, entry: &FoundEntry) -> Vec<FoundEntry> {
+    let mut pages = Vec::new();
+    for text in CandidateText::split(&entry.value) {
+        let (line, value) = match CandidateText::parse(text) {
+            Some(CandidateText::Page(key)) => match render.entry(ROUTES, key) {
+                Some(page) => (page.line, page.value),
+                None => continue,
+            },
+            _ => (entry.line, text.to_owned()),
+        };
+        pages.push(FoundEntry {
+            map: entry.map.clone(),
+            line,
             key: entry.key.clone(),
-            ..render.entry(ROUTES, key)?
-        }),
-        None => Some(MapEntry {
-            value: text.to_owned(),
-            ..entry.clone()
-        }),
-    };
-    entry.value.split('^').filter_map(page).collect()
-}
-
-pub(crate) fn expand(render: &mut RenderLookups<'_>, text: &str) -> String {
-    if !Fragments::are_in(text) {
-        return text.to_owned();
+            value,
+        });
     }
-    Fragments::expand(text, |key| {
-        render.entry(ROUTES, key).map_or_default(|entry| entry.value)
-    })
-}
-
-pub(crate) fn decode(encoded: &str) -> String {
-    words::printable(&text::decode(encoded).unwrap_or_default())
+    pages
 }
 
 /// Describes a test. The value of a header or a query parameter is masked, because it may be a credential.
-fn describe_test(test: &str) -> String {
-    // A fifth field is the digest of the value.
-    let mut words: Vec<_> = test.split(':').take(4).map(decode).collect();
-    if let [subject, _, _, value] = &mut words[..]
-        && matches!(subject.as_str(), "header" | "query")
-    {
-        "***".clone_into(value);
-    }
+fn describe_test(text: &str) -> String {
+    let Some(test) = TestText::parse(text) else {
+        return INVALID_TEST.to_owned();
+    };
 
+    let name = decode(test.name);
+    let value = match test.subject {
+        Subject::Header | Subject::Query => "***".to_owned(),
+        Subject::Method | Subject::Path => decode(test.value),
+    };
+
+    let mut words = vec![test.subject.name(), name.as_str(), test.operator.name(), value.as_str()];
     words.retain(|word| !word.is_empty());
     words.join(" ")
 }
 
-fn path_pattern(test: &str) -> Option<String> {
-    match test.split(':').collect::<Vec<_>>()[..] {
-        ["path", _, "matches", pattern, ..] => text::decode(pattern),
-        _ => None,
+fn path_pattern(encoded: &str) -> Option<String> {
+    let test = TestText::parse(encoded)?;
+    if test.subject != Subject::Path || test.operator != Operator::Matches {
+        return None;
+    }
+    text::decode(test.value)
+}
+
+/// Describes a parameter of a target. The values of headers are omitted, because they may be credentials.
+fn describe_filter(name: &str, value: &str) -> String {
+    let is_secret =
+        matches!(name, "policy" | "levels") || name.starts_with("request_") || name.starts_with("response_");
+    if is_secret {
+        name.to_owned()
+    } else {
+        format!("{name}={}", decode(value))
     }
 }
 
+// === impl Candidate ===
+
 impl Candidate {
     /// Returns `None` for a value that names no route, such as the hop to another frontend.
-    fn parse(render: &mut RenderLookups<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
-        let (tests, targets) = if text.starts_with('?') {
-            text.split_once('>')?
-        } else {
-            ("", text)
-        };
-        let route = decode(targets.split('!').next()?.split('|').nth(1)?);
-        let list = if targets.starts_with('@') {
-            expand(render, targets.split('|').next()?)
-        } else {
-            targets.to_owned()
-        };
-        let weighted = |text: &str| {
-            let (weight, target) = text.split_once('*').unwrap_or(("1", text));
-            let target = expand(render, target);
-            WeightedTarget::parse(render, weight.parse().unwrap_or(0), &target)
-        };
-        let targets = list
-            .split('!')
-            .filter(|text| !text.starts_with('|'))
-            .map(weighted)
-            .collect();
-        let tests: Vec<_> = tests.split('&').skip(1).map(|test| expand(render, test)).collect();
+    fn parse(render: &mut RenderLookups<'_>, text: &str, entry: &FoundEntry) -> Option<Self> {
+        let candidate = CandidateText::parse(text)?;
+        let route = decode(candidate.route()?);
+
+        let mut tests = Vec::new();
+        let mut targets = Vec::new();
+        match candidate {
+            CandidateText::Target(target) => targets.push(CandidateTarget::read(render, 1, target)),
+            CandidateText::Conditional(conditional) => {
+                tests.extend(conditional.tests().map(|test| render.expand(test)));
+                let list = render.expand_list(conditional.targets);
+                for WeightedText { weight, target } in WeightedText::parse_all(&list).flatten() {
+                    targets.push(CandidateTarget::read(render, weight, target));
+                }
+            }
+            CandidateText::Page(_) => return None,
+        }
+
         Some(Self {
             route,
             conditions: tests.iter().map(|test| describe_test(test)).collect(),
             pattern: tests.iter().find_map(|test| path_pattern(test)),
             targets,
-            entry: MapEntry {
+            entry: RouteEntry {
                 map: entry.map.clone(),
                 line: entry.line,
                 key: entry.key.clone(),
                 value: String::new(),
+                author: LineOrigin::default(),
             },
         })
     }
@@ -346,36 +333,27 @@ impl Candidate {
                 .targets
                 .iter()
                 .flat_map(|target| &target.backend)
-                .any(|backend| backend.mode == "tcp")
+                .any(|backend| backend.is_tcp)
     }
 }
 
-impl WeightedTarget {
-    fn parse(render: &mut RenderLookups<'_>, weight: u32, text: &str) -> Self {
-        let mut fields = text.split('|');
-        let name = fields.next().unwrap_or_default();
-        // The values of headers may be credentials.
-        let describe = |(name, value): (&str, &str)| {
-            let is_secret =
-                matches!(name, "policy" | "levels") || name.starts_with("request_") || name.starts_with("response_");
-            if is_secret {
-                name.to_owned()
-            } else {
-                format!("{name}={}", decode(value))
-            }
-        };
-        let parameters = fields.nth(1).unwrap_or_default().split('&');
-        let target = Target::decode(text).map_or_default(|(target, _)| target);
+// === impl CandidateTarget ===
+
+impl CandidateTarget {
+    fn read(render: &mut RenderLookups<'_>, weight: u32, stored: &str) -> Self {
+        render.spend(TARGET_BYTES);
+
+        let expanded = render.expand(stored);
+        let text = TargetText::split(&expanded);
+        let target = Target::decode(&expanded).map_or_default(|(target, _)| target);
+
+        let filters = text.named_values().filter(|(name, _)| !name.starts_with("check"));
         Self {
-            name: name.to_owned(),
+            name: text.backend.to_owned(),
             weight,
-            filters: parameters
-                .filter_map(|parameter| parameter.split_once('='))
-                .filter(|(name, _)| !name.starts_with("check"))
-                .map(describe)
-                .collect(),
+            filters: filters.map(|(name, value)| describe_filter(name, value)).collect(),
             policies: words::describe_access(&target),
-            backend: render.backend(name),
+            backend: find_backend(render, text.backend),
         }
     }
 }

@@ -1,15 +1,85 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
 
-use haptic_plugin_sdk::testing::call_filter;
+use haptic_model::{BackendRecord, BindRecord, ProxyMode, ServerAddress, ServerRecord};
+use haptic_route_reader::{EntryMatch, FoundEntry, RenderSource, read_bounded};
 use route_model::Route;
 use serde_json::{Value, json};
 
-use crate::Explain;
-
 /// The values of the maps, by map and key.
 type Entries = BTreeMap<(String, String), String>;
+
+/// A render with these entries, no settings, and one server in every backend.
+struct MapsOnly<'a>(&'a Entries);
+
+impl RenderSource for MapsOnly<'_> {
+    fn has_map(&self, _: &str) -> bool {
+        true
+    }
+
+    fn has_entries(&self, _: &str) -> bool {
+        true
+    }
+
+    fn entries(&self, map: &str, by: EntryMatch, text: &str) -> Vec<FoundEntry> {
+        assert_ne!(map, "maps/credentials.map");
+
+        let mut found = Vec::new();
+        for ((name, key), value) in self.0 {
+            let is_match = match by {
+                EntryMatch::KeyEquals => key == text,
+                EntryMatch::KeyStartsWith => key.starts_with(text),
+                EntryMatch::KeyEndsWith => key.ends_with(text),
+                EntryMatch::KeyIsPrefix => text.starts_with(key.as_str()),
+                EntryMatch::ValueEquals => value == text,
+            };
+            if name == map && is_match {
+                found.push(FoundEntry {
+                    map: name.clone(),
+                    line: 1,
+                    key: key.clone(),
+                    value: value.clone(),
+                });
+            }
+        }
+        found
+    }
+
+    fn backend(&self, name: &str) -> Option<Arc<BackendRecord>> {
+        let server = ServerRecord {
+            name: "a".into(),
+            address: ServerAddress::Ip(Ipv4Addr::new(192, 0, 2, 1).into()),
+            port: 80,
+            weight: 1,
+            disabled: false,
+            keywords: Vec::new(),
+        };
+        Some(Arc::new(BackendRecord {
+            name: name.into(),
+            profile: "".into(),
+            mode: ProxyMode::Http,
+            body: "".into(),
+            servers: vec![server],
+        }))
+    }
+
+    fn binds(&self) -> &[BindRecord] {
+        &[]
+    }
+
+    fn config_contains(&self, _: &str) -> bool {
+        true
+    }
+
+    fn setting(&self, _: &str) -> Value {
+        Value::Null
+    }
+
+    fn field_by_object(&self, _: &str, _: &[&str]) -> Vec<(String, String)> {
+        Vec::new()
+    }
+}
 
 /// Traces a request through the entries of these routes, which are listed from the oldest.
 fn trace(routes: &Value, host: &str, path: &str) -> Value {
@@ -62,40 +132,13 @@ fn declare_entries(routes: &Value) -> Entries {
 }
 
 fn trace_entries(entries: &Entries, request: &Value) -> Value {
-    let mut found = Vec::new();
-    loop {
-        let input = json!([request, found]);
-        let response = call_filter::<Explain>(json!({}), "haptic_explain_request", input, &[], &[]).unwrap();
-        let Some(queries) = response["lookups"].as_array() else {
-            return response["value"].clone();
-        };
-        for query in queries {
-            assert_ne!(query[1], "maps/credentials.map");
-            let text = query[2][0].as_str().unwrap_or_default();
-            let matches = entries.iter().filter(|((map, key), _)| {
-                let is_end = query[0] == "key-ends-with" && key.ends_with(text);
-                let is_start = query[0] == "key-starts-with" && key.starts_with(text);
-                query[1] == *map
-                    && (key == text || is_end || is_start || query[0] == "key-begins" && text.starts_with(key))
-            });
-            let result = match query[0].as_str().unwrap() {
-                "has-map" | "config-contains" => json!(true),
-                "setting" => Value::Null,
-                "pcre" => {
-                    let regex = pcre2::bytes::Regex::new(query[1].as_str().unwrap()).unwrap();
-                    let mut groups = regex.capture_locations();
-                    let is_found = regex.captures_read(&mut groups, text.as_bytes()).unwrap().is_some();
-                    let ranges = (0..groups.len()).map(|index| groups.get(index).map(|(start, end)| start..end));
-                    json!(is_found.then(|| ranges.collect::<Vec<_>>()))
-                }
-                "backend" => json!({ "name": query[1], "servers": [], "total": 1, "enabled": 1, "mode": "http" }),
-                _ => matches
-                    .map(|((map, key), value)| json!({ "map": map, "line": 1, "key": key, "value": value }))
-                    .collect(),
-            };
-            found.push(json!([query, result]));
-        }
-    }
+    let request = serde_json::from_value(request.clone()).unwrap();
+    let trace = read_bounded(&MapsOnly(entries), |render| super::follow(render, request)).unwrap();
+
+    // The JSON omits an empty list.
+    let mut json = json!(trace);
+    json["listeners"] = json!(trace.listeners);
+    json
 }
 
 fn route(name: &str, kind: &str, path: &str, target: Value) -> Value {
@@ -319,7 +362,7 @@ fn a_password_is_required_but_not_verified() {
 fn a_password_without_a_realm_is_described_without_one() {
     let target = json!({ "backend": "web", "policy": { "basic": { "secret": "a/users", "realm": "" } } });
     assert_eq!(
-        crate::words::describe(&serde_json::from_value(target).unwrap()),
+        super::words::describe(&serde_json::from_value(target).unwrap()),
         ["requires a password"]
     );
 }

@@ -1,5 +1,6 @@
 //! Describes filters and policies in words. Header values and query strings are omitted, because they may be credentials.
 
+use haptic_route_reader::display::{distinct, printable};
 use route_model::{
     AddressAction, Block, Canary, Check, Destination, Filters, Level, Limits, ListReference, Policy, Target,
 };
@@ -7,12 +8,12 @@ use route_model::{
 #[derive(Default)]
 struct Sentences(Vec<String>);
 
-pub(crate) fn describe(target: &Target) -> Vec<String> {
+pub(super) fn describe(target: &Target) -> Vec<String> {
     [describe_access(target), describe_filters(&target.filters)].concat()
 }
 
 /// Describes the policy and the checks, in the order in which they apply.
-pub(crate) fn describe_access(target: &Target) -> Vec<String> {
+pub(super) fn describe_access(target: &Target) -> Vec<String> {
     let (firewalls, checks): (Vec<_>, Vec<_>) = target.checks.iter().partition(|check| check.is_firewall());
     let mut counts: Vec<_> = target.levels.iter().map(Level::check_count).collect();
     if counts.is_empty() && target.check_level() <= target.policy.guards.len() {
@@ -199,11 +200,6 @@ fn describe_policy(policy: &Policy) -> Vec<String> {
     all.0
 }
 
-/// Replaces control characters, which a terminal would interpret.
-pub(crate) fn printable(text: &str) -> String {
-    text.replace(char::is_control, "\u{fffd}")
-}
-
 fn describe_filters(filters: &Filters) -> Vec<String> {
     let mut all = Sentences::default();
     all.add(filters.https.filter(|status| *status > 0), |status| {
@@ -315,7 +311,7 @@ impl Sentences {
     }
 
     fn add_names<'a>(&mut self, start: &str, names: impl Iterator<Item = &'a String>) {
-        let names = crate::translation::distinct(names.cloned().collect());
+        let names = distinct(names.cloned().collect());
         self.add_if(!names.is_empty(), &format!("{start} {}", names.join(", ")));
     }
 }

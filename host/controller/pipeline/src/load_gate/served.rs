@@ -87,7 +87,7 @@ pub(super) fn check(
     };
     let renderer = &active.compiled.pipeline.renderer;
     let served = request.last_served.0.lock().clone();
-    let lister = RouteLister::new(&request.loader, RouteListOptions::default());
+    let lister = RouteLister::new(RouteListOptions::default());
 
     // A route that closes without a new finding does so because the operator denies every client.
     let known_findings = served.as_ref().map_or(&[][..], |served| &served.output.findings);

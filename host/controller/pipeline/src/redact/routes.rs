@@ -2,6 +2,9 @@
 //!
 //! A field that can hold a header's value is decoded, or else masked as a whole. Each entry is masked without the
 //! others.
+//!
+//! A pattern finds those fields, because the decoder in `route-model` needs a whole and valid line. The text here may
+//! also be a message that quotes a part of one.
 
 use std::{borrow::Cow, sync::LazyLock};
 

@@ -7,6 +7,7 @@ use std::{
 };
 
 use haptic_model::{FilePath, Finding, MapEntry, ObjectRef, Origin, Rendered, SharedList};
+use haptic_route_reader::DeclaredEntry;
 
 use crate::{lookups::Map, quarantine::RejectedUnit};
 
@@ -192,5 +193,19 @@ impl<'a> RenderedMap<'a> {
             }
         }
         declarations
+    }
+}
+
+// === impl Declaration ===
+
+impl Declaration {
+    pub(super) fn to_entry(&self, number: usize) -> DeclaredEntry {
+        DeclaredEntry {
+            map: self.map.as_str().to_owned(),
+            key: self.key.to_string(),
+            value: self.value.to_string(),
+            number,
+            is_lost: self.is_lost,
+        }
     }
 }

@@ -1,25 +1,20 @@
-//! The entries of the route maps as the plugin `explain` gets them, for the route list and for the status page.
+//! The entries of the route maps with their objects, for the status page.
 
 use std::{collections::HashMap, sync::Arc};
 
 use haptic_model::{FilePath, ObjectRef, Rendered};
-use serde_json::{Value, json};
+use haptic_route_reader::DeclaredEntry;
 
-use super::{
-    declarations::{self, Declaration, Owner},
-    metadata::ObjectFacts,
-};
-use crate::lookups::batches::BatchItem;
+use super::declarations::{self, Declaration, Owner};
 
-/// A declaration in the input of the plugin.
+/// An entry of a map, or one object's part of a joined entry.
 pub struct InputEntry {
-    /// The number by which the plugin refers to it.
+    /// The number by which a route refers to it.
     pub number: usize,
-    pub(super) owner_number: usize,
-    pub(super) owner: Arc<Owner>,
-    pub(super) declaration: Arc<Declaration>,
-    /// Only the first entry of an owner has them.
-    pub(super) facts: Option<Arc<ObjectFacts>>,
+    /// A number that is equal for the entries of one object.
+    pub owner_number: usize,
+    owner: Arc<Owner>,
+    declaration: Arc<Declaration>,
 }
 
 impl InputEntry {
@@ -35,12 +30,19 @@ impl InputEntry {
                 owner_number,
                 owner,
                 declaration,
-                facts: None,
             });
         }
 
         entries.sort_by_key(|entry| (entry.owner_number, Arc::clone(&entry.declaration.key)));
         entries
+    }
+
+    pub fn object(&self) -> Option<&ObjectRef> {
+        self.owner.object.as_ref()
+    }
+
+    pub fn to_declared(&self) -> DeclaredEntry {
+        self.declaration.to_entry(self.number)
     }
 
     /// Returns whether this is the entry with this key in this map, or a part of it.
@@ -53,31 +55,5 @@ impl InputEntry {
         self.number > other.number
             && self.declaration.key == other.declaration.key
             && self.declaration.map == other.declaration.map
-    }
-}
-
-impl BatchItem for InputEntry {
-    fn owner(&self) -> usize {
-        self.owner_number
-    }
-
-    fn object(&self) -> Option<&ObjectRef> {
-        self.owner.object.as_ref()
-    }
-
-    fn bytes(&self) -> usize {
-        let field_bytes = self.facts.as_ref().map_or(0, |facts| facts.fields.to_string().len());
-        self.declaration.key.len() + self.declaration.value.len() + field_bytes
-    }
-
-    fn to_json(&self) -> Value {
-        let Declaration {
-            key,
-            map,
-            value,
-            is_lost,
-        } = &*self.declaration;
-        let fields = self.facts.as_ref().map(|facts| &facts.fields);
-        json!([self.owner_number, map, &**key, &**value, self.number, is_lost, fields])
     }
 }

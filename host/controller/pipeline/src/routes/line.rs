@@ -1,4 +1,4 @@
-//! One line of the route list: the plugin's route, with the owner and the TLS state that only the host knows.
+//! One line of the route list: the route from the maps, with its owner and its TLS state.
 
 use std::{
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},

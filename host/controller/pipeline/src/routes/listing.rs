@@ -5,22 +5,19 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{Digest, FileKind, FilePath, Framer, ObjectRef, Rendered, traits::RouteListOptions};
-use haptic_plugin_loader::BuiltinError;
+use haptic_model::{Digest, FileKind, Framer, ObjectRef, Rendered, traits::RouteListOptions};
+use haptic_route_reader::{ObjectReader, ReadError, RouteListSources};
 use haptic_store::{Object, Snapshot};
 use route_list::{Action, DeclaredRoute};
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::{
     declarations::{self, Declaration, Declarations, Owner},
     file::{OversizedOwner, RouteFile},
     host_owners::HostOwners,
-    input::InputEntry,
     line::RouteLine,
     metadata::{Namespace, ObjectFacts},
 };
-use crate::lookups::{Lookups, batches::call_in_batches, certificates::Certificates};
+use crate::lookups::{Lookups, certificates::Certificates};
 
 pub(super) const NAMESPACE_KIND: &str = "Namespace";
 const NAMESPACE_RESOURCE: &str = "namespaces";
@@ -31,24 +28,11 @@ const LARGE_OWNER_SHARE: u64 = 256;
 
 /// A route list with its inputs.
 pub(super) struct Listing {
-    pub(super) sources: Sources,
+    pub(super) sources: RouteListSources,
     pub(super) file: Arc<RouteFile>,
     rendered: Rendered,
     snapshot: Arc<Snapshot>,
     index: OwnerIndex,
-}
-
-/// The plugin's description of what it reads.
-#[derive(PartialEq, Deserialize)]
-pub(super) struct Sources {
-    pub(super) maps: Vec<FilePath>,
-    /// Pairs of a map that the plugin searches, and the map whose entries lead to those searches.
-    context: Vec<[FilePath; 2]>,
-    /// The paths of the fields that it reads in an owner.
-    owner_fields: Vec<Vec<String>>,
-    settings: Value,
-    /// The routes that are in no map.
-    routes: Vec<Arc<DeclaredRoute>>,
 }
 
 #[derive(Default)]
@@ -79,11 +63,11 @@ type OwnerSet = BTreeSet<Arc<Owner>>;
 impl Listing {
     pub(super) fn build(
         mut previous: Option<Self>,
-        sources: Sources,
+        sources: RouteListSources,
         options: &RouteListOptions,
         rendered: &Rendered,
         snapshot: &Arc<Snapshot>,
-        lookups: &mut Lookups<'_>,
+        lookups: &Lookups<'_>,
     ) -> Self {
         let mut index = previous
             .as_mut()
@@ -93,7 +77,7 @@ impl Listing {
 
         let mut changed = index.update_declarations(&sources, earlier_render, rendered);
         let with_new_objects = index.update_objects(&changed, earlier_snapshot, snapshot);
-        changed.extend(index.update_facts(with_new_objects, &sources, options, snapshot));
+        changed.extend(index.update_facts(with_new_objects, options, snapshot));
 
         let mut certificates = Certificates::new(rendered);
         let has_new_host_owners = index.host_owners.update(rendered);
@@ -110,7 +94,7 @@ impl Listing {
             }
         }
 
-        let context = sources.context_digest(rendered);
+        let context = context_digest(&sources, rendered);
         let file = match previous.map(|previous| previous.file) {
             Some(file) if changed.is_empty() && !may_have_outdated_lines && file.context == context => file,
             earlier => {
@@ -157,29 +141,37 @@ fn certificates_differ(earlier: &Rendered, rendered: &Rendered) -> bool {
     )
 }
 
-// === impl Sources ===
+/// Returns a route without access control, so that a rule that requires any rejects the owner.
+fn unreadable_route(owner: &Owner, error: &ReadError) -> DeclaredRoute {
+    let object = owner.object.as_ref().map(ToString::to_string);
+    tracing::warn!(%error, object, "a route cannot be read, so the route list has it as unprotected");
+    DeclaredRoute::default()
+}
 
-impl Sources {
-    /// Returns the digest of all that a route depends on besides its owner, its entries and the certificates.
-    fn context_digest(&self, rendered: &Rendered) -> Digest {
-        let mut framer = Framer::default();
-        framer.field(self.settings.to_string());
-        for file in self
-            .context
-            .iter()
-            .filter_map(|[searched, _]| rendered.files.get(searched))
-        {
-            framer.field(file.digest.as_bytes());
-        }
-        framer.finish()
+/// Returns the digest of all that a route depends on besides its owner, its entries and the certificates.
+fn context_digest(sources: &RouteListSources, rendered: &Rendered) -> Digest {
+    let mut framer = Framer::default();
+    framer.field(serde_json::to_string(&sources.settings).expect("the settings are texts and lists"));
+    for file in sources
+        .context
+        .iter()
+        .filter_map(|[searched, _]| rendered.files.get(searched))
+    {
+        framer.field(file.digest.as_bytes());
     }
+    framer.finish()
 }
 
 // === impl OwnerIndex ===
 
 impl OwnerIndex {
     /// Applies the changes of the maps, and returns the owners whose routes must be read again.
-    fn update_declarations(&mut self, sources: &Sources, earlier: Option<&Rendered>, rendered: &Rendered) -> OwnerSet {
+    fn update_declarations(
+        &mut self,
+        sources: &RouteListSources,
+        earlier: Option<&Rendered>,
+        rendered: &Rendered,
+    ) -> OwnerSet {
         let mut changed = OwnerSet::new();
         for map in &sources.maps {
             let (before, after) = declarations::read_changed_entries(map, earlier, rendered);
@@ -305,13 +297,7 @@ impl OwnerIndex {
     }
 
     /// Reads the facts of these owners, and returns those whose facts were different.
-    fn update_facts(
-        &mut self,
-        mut owners: OwnerSet,
-        sources: &Sources,
-        options: &RouteListOptions,
-        snapshot: &Snapshot,
-    ) -> OwnerSet {
+    fn update_facts(&mut self, mut owners: OwnerSet, options: &RouteListOptions, snapshot: &Snapshot) -> OwnerSet {
         let watches_namespaces = snapshot.arity(NAMESPACE_RESOURCE).is_some();
         owners.retain(|owner| {
             let Some(OwnerRoutes {
@@ -327,7 +313,7 @@ impl OwnerIndex {
             } else {
                 Namespace::NotWatched
             };
-            let current = ObjectFacts::read(object, namespace, options, &sources.owner_fields);
+            let current = ObjectFacts::read(object, namespace, options);
             let differs = facts.as_deref() != Some(&current);
             if differs {
                 *facts = Some(Arc::new(current));
@@ -337,72 +323,52 @@ impl OwnerIndex {
         owners
     }
 
-    /// Passes the entries of the changed owners to the plugin, and replaces their lines.
+    /// Reads the entries of the changed owners, and replaces their lines.
     fn read_lines(
         &mut self,
         changed: &OwnerSet,
-        sources: &Sources,
+        sources: &RouteListSources,
         options: &RouteListOptions,
-        lookups: &mut Lookups<'_>,
+        lookups: &Lookups<'_>,
         certificates: &mut Certificates<'_>,
     ) {
-        let mut entries = Vec::new();
-        for (owner_number, owner) in changed.iter().enumerate() {
+        let owner_limit = options.max_bytes / OWNER_SHARE;
+        for owner in changed {
             let Some(routes) = self.owners.get_mut(owner) else {
                 continue;
             };
             routes.lines.clear();
             routes.bytes = 0;
-            let mut facts = routes.facts.clone();
-            for declaration in routes.declarations.iter().cloned() {
-                entries.push(InputEntry {
-                    number: entries.len(),
-                    owner_number,
-                    owner: Arc::clone(owner),
-                    declaration,
-                    facts: facts.take(),
-                });
-            }
-        }
-        let mut call =
-            |batch| lookups.call::<Vec<DeclaredRoute>>("haptic_explain_list", json!([sources.settings, batch]));
-        let mut unreadable = |entry: &InputEntry, error: BuiltinError| {
-            let object = entry.owner.object.as_ref().map(ToString::to_string);
-            tracing::warn!(%error, object, "a route cannot be read, so the route list has it as unprotected");
-            vec![DeclaredRoute {
-                entry: Some(entry.number),
-                ..DeclaredRoute::default()
-            }]
-        };
-        let owner_limit = options.max_bytes / OWNER_SHARE;
-        for route in call_in_batches(&entries, &mut call, &mut unreadable) {
-            let Some(entry) = route.entry.and_then(|number| entries.get(number)) else {
-                continue;
-            };
-            let Some(routes) = self
-                .owners
-                .get_mut(&entry.owner)
-                .filter(|routes| routes.bytes <= owner_limit)
-            else {
-                continue;
-            };
-            let declaration = Some(Arc::clone(&entry.declaration));
-            let host_namespace = self
-                .host_owners
-                .host_of(entry.owner.object.as_ref(), &route.route)
-                .cloned();
-            let line = RouteLine::new(
-                &entry.owner,
-                routes.facts.clone(),
-                Arc::new(route),
-                declaration,
-                host_namespace,
-                certificates,
-            );
-            routes.bytes += line.text.len() as u64;
-            routes.lines.push(Arc::new(line));
-            if routes.bytes > owner_limit {
-                routes.lines = Vec::new();
+
+            let numbered = routes.declarations.iter().enumerate();
+            let entries: Vec<_> = numbered
+                .map(|(number, declaration)| declaration.to_entry(number))
+                .collect();
+            let fields = routes.facts.as_ref().map(|facts| &facts.fields);
+            let reader = ObjectReader::new(lookups, &sources.settings, &entries, fields);
+
+            'entries: for (declaration, entry) in routes.declarations.iter().zip(&entries) {
+                for route in reader
+                    .read(entry)
+                    .unwrap_or_else(|error| vec![unreadable_route(owner, &error)])
+                {
+                    let host_namespace = self.host_owners.host_of(owner.object.as_ref(), &route.route).cloned();
+                    let line = RouteLine::new(
+                        owner,
+                        routes.facts.clone(),
+                        Arc::new(route),
+                        Some(Arc::clone(declaration)),
+                        host_namespace,
+                        certificates,
+                    );
+
+                    routes.bytes += line.text.len() as u64;
+                    if routes.bytes > owner_limit {
+                        routes.lines = Vec::new();
+                        break 'entries;
+                    }
+                    routes.lines.push(Arc::new(line));
+                }
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use haptic_model::traits::RouteListOptions;
+use haptic_route_reader::OwnerFields;
 use haptic_store::Object;
 use route_list::Metadata;
 use serde_json::Value;
@@ -16,8 +17,7 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 #[derive(Debug, PartialEq)]
 pub(super) struct ObjectFacts {
     pub(super) owner: route_list::Owner,
-    /// The fields that the plugin reads.
-    pub(super) fields: Value,
+    pub(super) fields: OwnerFields,
 }
 
 /// What is known about an object's Namespace.
@@ -28,12 +28,7 @@ pub(super) enum Namespace<'a> {
 }
 
 impl ObjectFacts {
-    pub(super) fn read(
-        object: &Arc<Object>,
-        namespace: Namespace<'_>,
-        options: &RouteListOptions,
-        plugin_fields: &[Vec<String>],
-    ) -> Self {
+    pub(super) fn read(object: &Arc<Object>, namespace: Namespace<'_>, options: &RouteListOptions) -> Self {
         let labels = |object: Option<&Arc<Object>>| select(object, "labels", &options.labels);
         let annotations = |object: Option<&Arc<Object>>| {
             (!options.annotations.is_empty()).then(|| select(object, "annotations", &options.annotations))
@@ -56,10 +51,9 @@ impl ObjectFacts {
             namespace_labels: namespace.map(labels),
             namespace_annotations: namespace.and_then(annotations),
         };
-        let read_field = |path: &Vec<String>| field(object, &path.iter().map(String::as_str).collect::<Vec<_>>());
         Self {
             owner,
-            fields: plugin_fields.iter().map(read_field).collect(),
+            fields: OwnerFields::read(|path| field(object, path)),
         }
     }
 }

@@ -13,9 +13,7 @@ use haptic_admission::{Admission, AdmissionDecision, FreshObjects, Proposal};
 use haptic_http_sources::FirstFetches;
 use haptic_model::{
     CONFIG_PATH, FileSet, Finding, ROUTES_PATH, Severity,
-    traits::{
-        Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport, RouteListOptions, TemplateFilters,
-    },
+    traits::{Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport, RouteListOptions},
 };
 use haptic_pipeline::{
     clock::WallClock,
@@ -94,8 +92,8 @@ impl OutputValidators for Rule {
         }]
     }
 
-    fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
-        (self.path == ROUTES_PATH).then(|| LOADER.load_filters(haptic_plugin_loader::ROUTES_PLUGIN).unwrap())
+    fn reads_routes(&self) -> bool {
+        self.path == ROUTES_PATH
     }
 }
 
@@ -170,7 +168,7 @@ impl Installation {
     }
 
     fn listed_routes(&self, name: &str) -> Vec<Value> {
-        let text = self.list_with(&RouteLister::new(&LOADER, RouteListOptions::default()));
+        let text = self.list_with(&RouteLister::new(RouteListOptions::default()));
         let routes = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         routes.filter(|route| route["owner"]["name"] == name).collect()
     }
@@ -408,11 +406,11 @@ fn routes_of_a_users_library_are_listed() {
 #[test]
 fn an_updated_list_equals_a_new_one() {
     let installation = Installation::new(Rule::LOGIN);
-    let lister = RouteLister::new(&LOADER, RouteListOptions::default());
+    let lister = RouteLister::new(RouteListOptions::default());
     let mut changes = random_changes(1);
     for step in 0..120 {
         installation.change(&[changes()]);
-        let new_lister = RouteLister::new(&LOADER, RouteListOptions::default());
+        let new_lister = RouteLister::new(RouteListOptions::default());
         assert_eq!(
             installation.list_with(&lister),
             installation.list_with(&new_lister),
@@ -596,7 +594,7 @@ fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
 #[test]
 fn a_listeners_required_client_certificate_is_a_login() {
     let installation = Installation::new(Rule::LOGIN);
-    let lister = RouteLister::new(&LOADER, RouteListOptions::default());
+    let lister = RouteLister::new(RouteListOptions::default());
     let ca = rcgen::generate_simple_self_signed(["ca.test".to_owned()])
         .unwrap()
         .cert

@@ -1,50 +1,58 @@
 //! Reads the host and the path of a route from the keys of its entries.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use route_list::{MatchType, Protocol, Route};
-use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Match, PathType, text};
+use route_model::{CLOSED_BACKEND, CandidateText, Match, PathType, TargetText, text};
 
 use super::{
     CLOSED_PATHS, DeclaredEntry, DecodedRoute, PATH_MAPS, PATTERNS, ROUTES, TLS_HOSTS, listeners::Listener, targets,
 };
-use crate::render::RenderLookups;
+use crate::{RenderLookups, lookups::catch_panic};
 
 const EXACT: &str = PATH_MAPS[0];
 const PREFIX_ITSELF: &str = PATH_MAPS[1];
 const PREFIX: &str = PATH_MAPS[2];
 const HOST_DEFAULT: &str = PATH_MAPS[3];
 
-/// Returns the routes in the entries of one object.
-pub(crate) fn decode<'a>(
-    render: &mut RenderLookups<'_>,
-    entries: &'a [DeclaredEntry],
-    listeners: &BTreeMap<&str, Listener>,
-) -> Vec<DecodedRoute<'a>> {
-    let implied: BTreeSet<_> = entries.iter().flat_map(implied_entries).collect();
-    let is_implied =
-        |entry: &DeclaredEntry| implied.contains(&(entry.map.clone(), entry.key.clone(), entry.value.clone()));
+/// A decoder for the entries of one object. A route with entries in several maps is decoded only from the first.
+pub struct EntryDecoder {
+    /// The map, key and value of the other entries.
+    implied: BTreeSet<(String, String, String)>,
+}
 
-    let mut routes = Vec::new();
-    for entry in entries.iter().filter(|entry| !is_implied(entry)) {
-        if entry.map == ROUTES {
-            routes.extend(
-                entry
-                    .value
-                    .split('^')
-                    .filter_map(|candidate| listener_route(entry, candidate, listeners)),
-            );
-        } else if entry.value.split('|').next() != Some(MOVED_BACKEND) {
-            // An entry that passes a path to a Gateway is skipped, because its route has an entry on the listener.
-            routes.extend(default_port_route(entry, listeners));
+impl EntryDecoder {
+    pub fn new(entries: &[DeclaredEntry]) -> Self {
+        let mut implied = BTreeSet::new();
+        for entry in entries {
+            // Such an entry fails again when it is decoded, which reports it.
+            implied.extend(catch_panic(|| implied_entries(entry)).unwrap_or_default());
         }
+        Self { implied }
     }
 
-    for decoded in &mut routes {
-        decoded.targets = targets::read(render, &mut decoded.route.matching, decoded.value);
+    /// Returns the routes in one of the object's entries.
+    pub fn decode<'a>(&self, render: &mut RenderLookups<'_>, entry: &'a DeclaredEntry) -> Vec<DecodedRoute<'a>> {
+        let identity = (entry.map.clone(), entry.key.clone(), entry.value.clone());
+        if self.implied.contains(&identity) {
+            return Vec::new();
+        }
+
+        let mut routes = Vec::new();
+        if entry.map == ROUTES {
+            let candidates = CandidateText::split(&entry.value);
+            routes.extend(candidates.filter_map(|candidate| listener_route(render, entry, candidate)));
+        } else if !TargetText::split(&entry.value).is_moved() {
+            // An entry that passes a path to a Gateway is skipped, because its route has an entry on the listener.
+            routes.extend(default_port_route(render, entry));
+        }
+
+        for decoded in &mut routes {
+            decoded.targets = targets::read(render, &mut decoded.route.matching, decoded.value);
+        }
+        routes.retain(|decoded| !decoded.targets.is_empty());
+        routes
     }
-    routes.retain(|decoded| !decoded.targets.is_empty());
-    routes
 }
 
 /// Returns the map, key and value of the further entries that this entry's route may have. They are no routes of
@@ -98,7 +106,7 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
     ))
 }
 
-fn default_port_route<'a>(entry: &'a DeclaredEntry, listeners: &BTreeMap<&str, Listener>) -> Option<DecodedRoute<'a>> {
+fn default_port_route<'a>(render: &mut RenderLookups<'_>, entry: &'a DeclaredEntry) -> Option<DecodedRoute<'a>> {
     let (host, path) = split_host(&entry.key);
     let mut decoded = match entry.map.as_str() {
         EXACT | PREFIX_ITSELF => new_route(entry, host, MatchType::Exact, path),
@@ -128,7 +136,7 @@ fn default_port_route<'a>(entry: &'a DeclaredEntry, listeners: &BTreeMap<&str, L
                 ..new_route(entry, host, MatchType::Begin, path)
             };
             if let Some(name) = scope.strip_suffix('|') {
-                return Some(listeners.get(name)?.attach(closed(("", "/"))));
+                return Some(Listener::find(render, name).attach(closed(("", "/"))));
             }
             closed(split_host(scope))
         }
@@ -154,9 +162,9 @@ fn pattern_route(entry: &DeclaredEntry) -> Option<DecodedRoute<'_>> {
 }
 
 fn listener_route<'a>(
+    render: &mut RenderLookups<'_>,
     entry: &'a DeclaredEntry,
     candidate: &'a str,
-    listeners: &BTreeMap<&str, Listener>,
 ) -> Option<DecodedRoute<'a>> {
     let mut fields = entry.key.splitn(3, '|');
     let name = fields.next()?;
@@ -164,7 +172,7 @@ fn listener_route<'a>(
     let path = fields.next()?;
 
     // A hop to another frontend names no route.
-    let protocol = match candidate.split('|').nth(1)?.split_once('/') {
+    let protocol = match CandidateText::parse(candidate)?.route()?.split_once('/') {
         Some(("TCPRoute", _)) => Protocol::Tcp,
         Some(("TLSRoute", _)) => Protocol::Tls,
         Some(("GRPCRoute", _)) => Protocol::Grpc,
@@ -179,7 +187,7 @@ fn listener_route<'a>(
     decoded.route.protocol = protocol;
     decoded.value = candidate;
     path.clone_into(&mut decoded.literal_path);
-    Some(listeners.get(name)?.attach(decoded))
+    Some(Listener::find(render, name).attach(decoded))
 }
 
 /// Returns an HTTP route without a listener, certificates or targets.

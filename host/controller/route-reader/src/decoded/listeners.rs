@@ -1,32 +1,16 @@
 //! Finds the port, the host name and the certificates of the listeners in the route tables.
 
-use std::collections::BTreeMap;
-
 use route_list::{MatchType, Protocol};
 
-use super::{CLOSED_PATHS, DeclaredEntry, DecodedRoute, ROUTES};
-use crate::render::RenderLookups;
+use super::{DecodedRoute, LISTENERS};
+use crate::RenderLookups;
 
 #[derive(Default)]
-pub(crate) struct Listener {
+pub(super) struct Listener {
     address: route_list::Listener,
     host: String,
     certificates: Vec<String>,
     is_passthrough: bool,
-}
-
-/// Returns the listeners that the entries name.
-pub(crate) fn find<'a>(render: &mut RenderLookups<'_>, entries: &'a [DeclaredEntry]) -> BTreeMap<&'a str, Listener> {
-    let name = |entry: &'a DeclaredEntry| match entry.map.as_str() {
-        ROUTES => Some(entry.key.split_once('|')?.0),
-        CLOSED_PATHS => entry.key.split_once('|')?.1.strip_suffix('|'),
-        _ => None,
-    };
-    let mut listeners = BTreeMap::new();
-    for name in entries.iter().filter_map(name) {
-        listeners.entry(name).or_insert_with(|| Listener::find(render, name));
-    }
-    listeners
 }
 
 impl Listener {
@@ -58,8 +42,8 @@ impl Listener {
         }
     }
 
-    fn find(render: &mut RenderLookups<'_>, name: &str) -> Self {
-        let entries = render.with_value("maps/listeners.map", name);
+    pub(super) fn find(render: &mut RenderLookups<'_>, name: &str) -> Self {
+        let entries = render.with_value(LISTENERS, name);
         let (socket, host) = entries
             .first()
             .and_then(|entry| entry.key.split_once('|'))

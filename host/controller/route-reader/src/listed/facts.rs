@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use route_model::{ListedFacts, text};
 
-use crate::list::DeclaredEntry;
+use crate::DeclaredEntry;
 
 pub(super) const MAP: &str = "maps/haptic-route-facts.map";
 

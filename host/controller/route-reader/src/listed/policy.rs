@@ -2,13 +2,10 @@
 
 use request_engine::Protection;
 use route_list::{Access, Action, Backend, BackendRole, Limits, LoginMethod, Match, MatchType, Rate, Rewrite};
-use route_model::{AccessControl, Block, CLOSED_BACKEND, Filters, ListedFacts, Policy, Rule, Target};
+use route_model::{AccessControl, Block, CLOSED_BACKEND, Filters, ListedFacts, Policy, Rule, Target, TargetText};
 use serde_json::{Map, Value};
 
-use crate::{
-    list::{ROUTES, targets::WeightedTarget},
-    render::RenderLookups,
-};
+use crate::{ROUTES, RenderLookups, WeightedTarget};
 
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
 
@@ -32,7 +29,7 @@ impl TargetPolicy {
         WeightedTarget { target, text, .. }: &WeightedTarget,
         facts: &ListedFacts,
     ) -> Self {
-        let parameters = text.splitn(3, '|').nth(2).unwrap_or_default();
+        let parameters = TargetText::split(text).parameters;
         let is_literal = !matching.ignore_case && matching.kind != MatchType::Regex;
         let path_start = if is_literal { &matching.path } else { "" };
         let mut fragment = |digest: &str| render.entry(ROUTES, &format!("@{digest}")).map(|entry| entry.value);
@@ -171,7 +168,8 @@ fn action_from_rules(policy: &Policy) -> Option<Action> {
 }
 
 /// Returns the parts of a request that a target may rewrite. The patterns list every field, so that a new option does
-/// not compile until it is handled here. It may also need a label in `list/labels.rs`.
+/// not compile until it is handled here. It may also need a label in `list/labels.rs` of the crate
+/// `explain`.
 fn rewrites(target: &Target) -> Vec<Rewrite> {
     let Policy {
         guards: _,

@@ -1,18 +1,19 @@
-//! The facts outside of its own entries that a route depends on. If one changes, the host reads all routes again.
+//! The facts outside of its own entries that a route depends on. If one changes, the pipeline reads all routes again.
 
 use std::collections::BTreeMap;
 
 use route_list::Protocol;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use crate::{list::DecodedRoute, render::RenderLookups};
+use crate::{DecodedRoute, RenderLookups};
 
 /// The map in which `_gateway-binds` has `required` or `optional` for each socket that verifies client certificates.
 const CLIENT_VALIDATION: &str = "maps/haptic-client-validation.map";
 const DEFAULT_CLASS_ANNOTATION: [&str; 3] = ["metadata", "annotations", "ingressclass.kubernetes.io/is-default-class"];
 
-#[derive(Serialize, Deserialize)]
-pub(crate) struct RouteListSettings {
+/// The settings and classes that apply to the routes of all objects.
+#[derive(PartialEq, Serialize)]
+pub struct RouteListSettings {
     pub(super) https_redirect: bool,
     /// The networks whose peers may set the client address, in a header or with the PROXY protocol.
     pub(super) trusted_peers: Vec<String>,
@@ -26,7 +27,7 @@ pub(crate) struct RouteListSettings {
 
 impl RouteListSettings {
     pub(super) fn read(render: &mut RenderLookups<'_>) -> Self {
-        let mut networks = |name| serde_json::from_value::<Vec<String>>(render.setting(name)).unwrap_or_default();
+        let networks = |name: &str| serde_json::from_value::<Vec<String>>(render.setting(name)).unwrap_or_default();
         let trusted_peers = [networks("trusted_proxies"), networks("proxy_protocol_sources")].concat();
 
         let ingress_classes = render.field_by_object("IngressClass", &DEFAULT_CLASS_ANNOTATION);

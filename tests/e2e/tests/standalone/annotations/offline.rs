@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use futures_util::{StreamExt as _, stream};
-use haptic_explain::{Action, Decision, Explainer, RouteQuery, RouteTracer};
+use haptic_explain::{Action, Decision, Explainer, RouteQuery};
 use serde_json::json;
 
 use super::{
@@ -30,7 +30,6 @@ struct Report {
 struct Tracer<'a> {
     stage: &'a Stage,
     explainer: Explainer<'a>,
-    plugin: RouteTracer,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,7 +86,6 @@ async fn check_group(sources: &[Source]) -> Result<Report> {
             renderer: &prepared.renderer,
             sources: &loaded.candidate.sources,
         },
-        plugin: RouteTracer::new(&haptic_command::offline::plugin_loader()?),
     };
     let mut report = Report::default();
     for (source, case) in sources
@@ -168,7 +166,7 @@ impl Tracer<'_> {
             // HAProxy's parser decides on a malformed request.
             return Ok(None);
         };
-        let trace = self.explainer.route(&self.plugin, &query).trace;
+        let trace = self.explainer.route(&query).trace;
         let Decision { steps, action, .. } = trace.decision.context(trace.summary)?;
         if steps.iter().any(|step| step.starts_with("assumed:")) {
             return Ok(None);

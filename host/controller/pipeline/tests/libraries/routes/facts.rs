@@ -25,7 +25,7 @@ fn an_owner_has_its_age_its_namespace_and_its_lost_claims() {
         annotations: vec!["example.com/*".to_owned()],
         ..RouteListOptions::default()
     };
-    let text = installation.list_with(&RouteLister::new(&LOADER, options));
+    let text = installation.list_with(&RouteLister::new(options));
     let routes: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let [new, old] = &routes[..] else { panic!("{text}") };
     assert_eq!(
@@ -233,7 +233,7 @@ fn a_tcp_service_has_the_number_of_its_named_port() {
         Rule::LOGIN,
     );
 
-    let list = installation.list_with(&RouteLister::new(&LOADER, RouteListOptions::default()));
+    let list = installation.list_with(&RouteLister::new(RouteListOptions::default()));
     let route: Value = serde_json::from_str(&list).unwrap();
     assert_eq!(route["backends"][0]["portNumber"], 80, "{route}");
 }

@@ -107,8 +107,8 @@ impl OutputValidators for NamedRules {
         reports
     }
 
-    fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
-        Rule::LOGIN.route_filters()
+    fn reads_routes(&self) -> bool {
+        Rule::LOGIN.reads_routes()
     }
 
     fn rules(&self) -> Vec<ValidatorRules> {

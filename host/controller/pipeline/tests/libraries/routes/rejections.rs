@@ -66,8 +66,8 @@ impl OutputValidators for HostRule {
         reports
     }
 
-    fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
-        Rule::LOGIN.route_filters()
+    fn reads_routes(&self) -> bool {
+        Rule::LOGIN.reads_routes()
     }
 
     fn route_options(&self) -> RouteListOptions {

@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Context as _, Result};
 use fastrand::Rng;
 use haptic_e2e::{is_long_run, seed};
-use haptic_explain::{EffectCache, Explainer, RouteTracer};
+use haptic_explain::{EffectCache, Explainer};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -18,10 +18,9 @@ pub(super) type Request = (String, &'static str, Option<&'static str>);
 /// haptic in place of ingress-nginx, with the Gateway `haptic/haptic` on the same address.
 pub(super) struct Installation {
     pub(super) objects: Vec<Value>,
-    tracer: RouteTracer,
 }
 
-/// A result of the filter `haptic_explain_effects`.
+/// The fields of `haptic_explain::Effects` that the test compares.
 #[derive(Deserialize)]
 struct Decision {
     backend: Option<String>,
@@ -247,10 +246,7 @@ impl Installation {
         }
         // The first render registers the built-in plugins.
         render_objects(&objects)?;
-        Ok(Self {
-            objects,
-            tracer: RouteTracer::new(&haptic_command::offline::plugin_loader()?),
-        })
+        Ok(Self { objects })
     }
 
     /// Returns for each request whether it goes to the backend of a Service.
@@ -276,13 +272,13 @@ impl Installation {
             renderer: &prepared.renderer,
             sources,
         };
-        let batches = requests
+        let batches: Vec<Vec<Value>> = requests
             .chunks(16)
             .map(|batch| batch.iter().map(probe).collect())
             .collect();
         // A cold render and an empty cache keep this result independent of the converter's shortcuts.
-        let effects = explainer.effects(&self.tracer, batches, &mut EffectCache::default())?;
-        Ok(serde_json::from_value(effects.into())?)
+        let effects = explainer.effects(serde_json::from_value(json!(batches))?, &mut EffectCache::default())?;
+        Ok(serde_json::from_value(json!(effects))?)
     }
 }
 
