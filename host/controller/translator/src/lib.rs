@@ -12,6 +12,7 @@ mod dependencies;
 mod destinations;
 mod entries;
 mod gateway;
+mod hook_rules;
 mod ingress;
 mod isolation;
 mod listed;
@@ -32,7 +33,10 @@ pub use self::{
     },
     stages::snippets::{Snippet, stage_snippets},
 };
-use crate::translation::run;
+use crate::{
+    hook_rules::{BackendRules, FrontendRules, Rules, StageRules},
+    translation::run,
+};
 
 /// The translator that the binary registers.
 pub struct BundledTranslator;
@@ -40,7 +44,7 @@ pub struct BundledTranslator;
 type Function = fn(&str, &mut dyn TranslationHost) -> Result<String, TranslationError>;
 
 /// The functions behind the macros of the libraries.
-const FUNCTIONS: [(&str, Function); 4] = [
+const FUNCTIONS: [(&str, Function); 8] = [
     ("haptic_route", |input, host| run(entries::declare, input, host)),
     ("haptic_backend", |input, host| {
         run(backends::declaration::declare_for_template, input, host)
@@ -50,6 +54,18 @@ const FUNCTIONS: [(&str, Function); 4] = [
     }),
     ("haptic_ingress_certificate", |input, host| {
         run(ingress::certificates::entries, input, host)
+    }),
+    ("haptic_engine_call", |input, host| {
+        run(|_, rules: StageRules| Ok(rules.call()), input, host)
+    }),
+    ("haptic_connection_settings", |input, host| {
+        run(|_, rules: BackendRules| Ok(rules.connection_settings()), input, host)
+    }),
+    ("haptic_logging", |input, host| {
+        run(|_, rules: FrontendRules| Ok(rules.logging()), input, host)
+    }),
+    ("haptic_count_log_formats", |input, host| {
+        run(|_, rules: Rules| Ok(rules.count_log_formats()), input, host)
     }),
 ];
 
