@@ -11,6 +11,7 @@ allowInterruption: false
 extraObjects: []
 
 libraries: [base, ssl, ingress]
+# Has no effect.
 nativeAnnotations: null
 config: {}
 plugins:

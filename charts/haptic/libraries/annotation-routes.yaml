@@ -21,6 +21,10 @@ spec:
       template: '{{ translate("haptic:_default-checks", item) }}'
     units/40-annotations:
       template: '{{ translate("haptic:units/40-annotations", none) }}'
+    _oauth-request:
+      template: '{{ translate("haptic:_oauth-request", item) }}'
+    _oauth-proxies:
+      template: '{{ translate("haptic:_oauth-proxies", item) }}'
     _annotations-reader:
       template: '{{ translate("haptic:_annotations-reader", item) }}'
     units/42-address-lists:

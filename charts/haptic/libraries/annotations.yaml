@@ -103,71 +103,58 @@ spec:
         - haptic.rs/
         keys:
           load-balance:
-            basic: true
             pattern: roundrobin|leastconn|random|first|source|uri
             expected: roundrobin, leastconn, random, first, source or uri
             text: Selects the balancing algorithm. The default is `roundrobin`. `source` and `uri` use consistent hashing.
             reload: true
           timeout-server:
-            basic: true
             pattern: '[0-9]{1,9}(?:us|ms|s|m|h|d)?'
             expected: a duration with units, such as 500ms, 30s or 1h30m
             text: Sets `timeout server` in the backend. Prefer `response-timeout`, which needs no reload.
             reload: true
           timeout-connect:
-            basic: true
             pattern: '[0-9]{1,9}(?:us|ms|s|m|h|d)?'
             expected: a duration with units, such as 500ms, 30s or 1h30m
             text: Sets `timeout connect` in the backend. Prefer `connect-timeout`, which needs no reload.
             reload: true
           request-header:
-            basic: true
             form: text
             text: Sets the request header `X-Haptic-Note`.
             reload: true
           backend-snippet:
-            basic: true
             form: lines
             text: 'Adds HAProxy directives to the backend. Requires `templating.rawText: Allowed`.'
             reload: true
           check:
-            basic: true
             form: boolean
             text: Enables TCP health checks of the endpoints.
           https-redirect:
-            basic: true
             values:
               'true': true
               'false': false
             text: Redirects HTTP requests to HTTPS. The default is the setting `https_redirect`.
           hsts:
-            basic: true
             pattern: false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?
             expected: false, or a header value such as max-age=31536000
             text: Sets `Strict-Transport-Security` on HTTPS responses. The default is the setting `hsts`.
           backend-protocol:
-            basic: true
             pattern: http|https|h2c|h2|grpc|grpcs
             expected: http, https, h2c, h2, grpc or grpcs
             text: Selects the protocol for the backends. The default follows `appProtocol`.
           backend-ca-secret:
-            basic: true
             reload: true
             pattern: '[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?'
             expected: a Secret in the same namespace
             text: Verifies the backend's certificate and name with the Secret's `ca.crt`.
           backend-client-secret:
-            basic: true
             pattern: '[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?'
             expected: a Secret in the same namespace
             text: Presents the Secret's certificate to the backend.
           backend-server-name:
-            basic: true
             pattern: '[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?'
             expected: a DNS name
             text: Sets the SNI name for the backend. A certificate that is verified must have this name. The default is `SERVICE.NAMESPACE.svc`, or the name of an ExternalName.
           tls-passthrough:
-            basic: true
             reload: true
             values:
               'true': true
@@ -798,7 +785,6 @@ spec:
             text: Accepts any certificate from the server of `auth-url`, unless a CA is set. Whoever poses as that server gets the credentials and admits clients.
           backend-skip-tls-verify:
             form: boolean
-            basic: true
             text: Accepts any certificate from an ExternalName Service, unless a CA is set.
           mirror-ca-secret:
             form: secret
@@ -924,9 +910,3 @@ spec:
                   type: boolean
                 service:
                   x-kubernetes-preserve-unknown-fields: true
-  templateSnippets:
-    _lookup-tables:
-      template: |
-        {# Returns the tables with only the rows that `key` names. #}
-        {% macro reduced(table) %}{{ returns(dict(table, keys=select_keys(table["keys"], key))) }}{% endmacro %}
-        {{ returns(results_of(reduced, annotation_vocabularies.values())) }}

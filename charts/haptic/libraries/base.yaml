@@ -488,44 +488,36 @@ spec:
     _connections:
       template: |
         {# How far the bundled backends reuse connections. docs/development/frontend.md#connection-reuse has the reasons. #}
-        {# Lines with which the operator handles a backend's connections or its failures. The request engine would bypass them. #}
-        {% set own_handling = ["http-reuse", "tcp-response", "errorfile", "errorfiles", "errorloc", "errorloc302", "errorloc303", "http-error"] %}
+
+        {# Returns what the operator's lines in these texts configure. The translator's `ConnectionSettings` has the fields. #}
+        {% macro connection_settings(texts) %}
+          {{ returns(translate("haptic_connection_settings", texts | select | map("directives") | list)) }}
+        {% endmacro %}
 
         {# Returns whether a backend with the lines of these texts reuses connections for requests that must not run twice. #}
         {% macro reuses_for_unsafe_methods(own_texts) %}
-          {% set handles_connections = own_texts | select | map("directives", own_handling) | select | list %}
+          {% set handles_connections = result_of(connection_settings, own_texts).handling_lines > 0 %}
           {{ returns(collected("_connection-reuse", "unsafe") | length > 0 and not handles_connections) }}
         {% endmacro %}
 
         {# Prints an expression that has a value only for a backend with HTTP/2 servers. With a map, it needs no profile of its own. #}
         {% macro http2_scheme() %}be_name,map_str({{ map_file("haptic-schemes.map") }}){% endmacro %}
 
-        {# Returns the words of each line in these texts that starts with these words. #}
-        {% macro lines_in(texts, keyword, argument=none) %}
-          {% set found = namespace(lines=[]) %}
-          {% for text in texts if text %}
-            {% set found.lines = found.lines + (text | directives(keyword, argument) if argument else text | directives(keyword)) %}
-          {% endfor %}
-          {{ returns(found.lines | list) }}
-        {% endmacro %}
-
         {# Returns whether every request to an HTTP/2 server may keep its retry after an empty response. `_await-response` then
            responds with 502 before that retry, unless the request is unsent. It cannot prevent a retry on another condition. #}
         {% macro retries_unsent_requests(own_texts) %}
-          {% set is_overridden = result_of(lines_in, own_texts, "retry-on") or result_of(lines_in, own_texts, "http-request", "allow") %}
+          {% set is_overridden = result_of(connection_settings, own_texts).overrides_retries %}
           {{ returns(not is_overridden and result_of(reuses_for_unsafe_methods, own_texts)) }}
         {% endmacro %}
 
         {# Returns whether these texts may configure health checks, which the default check of HTTP/2 servers would override. #}
         {% macro configures_checks(texts) %}
-          {{ returns(result_of(lines_in, texts, ["default-server", "http-check", "tcp-check"])
-              or result_of(lines_in, texts, "option", ["httpchk", "tcp-check"])) }}
+          {{ returns(result_of(connection_settings, texts).configures_checks) }}
         {% endmacro %}
 
         {# Returns the time of the last `timeout connect` in these texts, or else in the section `defaults haptic`. #}
         {% macro connect_timeout_of(texts) %}
-          {% set own = result_of(lines_in, texts, "timeout", "connect") | map("last") | list %}
-          {{ returns(own | last if own else collected("_connection-reuse", "connect-timeout") | first) }}
+          {{ returns(result_of(connection_settings, texts).connect_timeout or collected("_connection-reuse", "connect-timeout") | first) }}
         {% endmacro %}
     _early-responses:
       template: |
@@ -601,22 +593,9 @@ spec:
         {# The agent counts the records that HAProxy logs, so it must also get those that the configuration excludes from the log. #}
         {% set usual_logging = {"has_target": false, "has_format": false, "is_shared": false, "shares_debug": false, "omits_normal": false} %}
 
-        {# Returns the lines of a text that set the format of the log. #}
-        {% macro log_formats(text) %}{{ returns(text | directives("log-format") + text | directives("option", ["httplog", "httpslog", "tcplog"])) }}{% endmacro %}
-
         {# Returns what a frontend's `rules` and the hook `defaults` have added to the bundled target and format. #}
         {% macro find_logging(rules) %}
-          {% set defaults = hook("defaults") %}
-          {% set added = (rules | directives("log"))[1:] %}
-          {% set targets = defaults | directives("log") + added %}
-          {# `alert` is also a facility. #}
-          {% set limited = targets | map("select", "in", ["emerg", "crit", "err", "warning", "notice", "info"]) | map("list") | select | list %}
-          {% set switches = namespace(omits_normal=false) %}
-          {% for line in defaults | directives(["option", "no"]) + rules | directives(["option", "no"]) if line | last == "dontlog-normal" %}
-            {% set switches.omits_normal = line | first == "option" %}
-          {% endfor %}
-          {{ returns({"has_target": added | length > 0, "has_format": result_of(log_formats, rules) | length > 1, "is_shared": targets | length > 0,
-              "shares_debug": limited | length < targets | length or "haptic_unlogged=" not in rules, "omits_normal": switches.omits_normal}) }}
+          {{ returns(translate("haptic_logging", {"defaults": hook("defaults") | directives, "frontend": rules | directives})) }}
         {% endmacro %}
 
         {# Prints the last lines of a frontend. Another log target would get whatever the agent gets, unless its level excludes that. #}
@@ -712,13 +691,6 @@ spec:
         {{ rule }} set-var(txn.haptic_reason,ifnotexists) str({{ name }})
         {%- endmacro %}
 
-        {# For a frontend without the request engine. The call block has rules that may respond. #}
-        {% macro with_reason(name) %}
-        {{ set_reason(name) }}
-        {{ caller() }}
-        http-request unset-var(txn.haptic_reason)
-        {% endmacro %}
-
         {# For a frontend. HAProxy's termination state has the reasons that no rule has named. #}
         {% macro derive_reason() %}
         {% set states %}
@@ -760,21 +732,6 @@ spec:
         {%- endmacro %}
     _stages:
       template: |
-        {# The stages of a frontend. With the library `routing`, the request engine runs them. #}
-        {% macro has_engine() %}
-          {% set support | trim %}{% include "_route-support" ignore missing %}{% endset %}
-          {{ returns(support != "") }}
-        {% endmacro %}
-
-        {# The call block has the rules that do the stage's work without the engine. #}
-        {% macro stage(name) %}
-          {% if result_of(has_engine) %}
-            {% with _stage = name %}{% include "_engine-stage" %}{% endwith %}
-          {% elif caller is defined %}
-        {{ caller() }}
-          {% endif %}
-        {% endmacro %}
-
         {# Returns the facts about the frontend, which each of its hooks gets. #}
         {% macro frontend_variables() %}
           {{ returns({"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses, "_before_lookup": _before_lookup,
@@ -942,11 +899,12 @@ spec:
     frontend/00-access-log:
       template: |
         {# A frontend has one format for all its log targets. Beside those of the configuration, the agent's record moves out of it. #}
-        {% from "_own-logging" import log_formats, usual_logging %}
+        {% from "_own-logging" import usual_logging %}
         {% set defaults = hook("defaults") %}
         {# A frontend of the user's may have log targets that are unknown here. #}
         {% set logging = _logging | default(dict(usual_logging, shares_debug=true)) %}
-        {% set _own_log = dict(logging, is_inherited=defaults | directives("log"), has_format=logging.has_format or result_of(log_formats, defaults)) %}
+        {% set inherits_format = translate("haptic_count_log_formats", defaults | directives) > 0 %}
+        {% set _own_log = dict(logging, is_inherited=defaults | directives("log"), has_format=logging.has_format or inherits_format) %}
         {% if defaults | directives("log-format-sd") and _own_log.is_inherited %}
         {{ warn("the access log, the traffic metrics and the spans of requests are off, because the hook defaults sets log-format-sd",
             hint="remove that line") }}
@@ -956,54 +914,15 @@ spec:
         {% endif %}
     frontend/00-allow-raw-urls:
       template: |
-        {% from "_reasons" import with_reason %}
-        {% from "_stages" import has_engine %}
+        {# The request engine repeats the checks. #}
         {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
         # This option admits bytes above 127 in a URL. It also turns off the checks of the URL, the version and the headers.
         {% include "_raw-urls" %}
-        {% if not result_of(has_engine) %}
-        {% set header_or_end %}[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: |\r\n\z{% endset %}
-        {% call with_reason("bad_request") %}
-        http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' } || { fc_http_major 1 } !{ req.ver 1.0 1.1 }
-        http-request deny deny_status 400 if { fc_http_major 1 } { req.hdrs -m reg '\x00' '^(?!{{ header_or_end }})' '\n(?!{{ header_or_end }}|\z)' }
-        .if !version_atleast(3.4)
-        http-request set-var-fmt(req.protocol) %HV if { fc_http_major 1 }
-        http-request deny deny_status 400 if { fc_http_major 1 } !{ var(req.protocol) -m beg HTTP/ }
-        {% endcall %}
-        .endif
-        {% endif %}
         {% endif %}
     frontend/00-client:
       template: |
-        {% from "_stages" import stage %}
-        {% call stage("client") %}
-        {# Sets `src` and `txn.scheme` to those of the client. Each trusted proxy appends its peer to the header, so the client is
-           the last entry that is not trusted. The walk stops at an entry that is not an address. #}
-        # The client's scheme{% if trusted_proxies %} and address, which trusted proxies name{% endif %}.
-        http-request set-var(txn.scheme) ssl_fc,iif(https,http)
-        {% if trusted_proxies %}
-        {% set trusted = file("trusted-proxies.list", trusted_proxies | join("\n") ~ "\n") %}
-        http-request set-var(req.hop) int(1) if { src -f {{ trusted }} }
-        http-request set-var(txn.scheme) str(http) if { var(req.hop) -m found } { req.hdr(x-forwarded-proto,-1) -i http ws }
-        http-request set-var(txn.scheme) str(https) if { var(req.hop) -m found } { req.hdr(x-forwarded-proto,-1) -i https wss }
-        {# HAProxy does not split at commas after a quote, so a client could hide the entries that proxies append. #}
-        http-request replace-header {{ client_address_header }} '^.*"(.*)$' 'invalid\1' if { var(req.hop) -m found }
-        http-request replace-value {{ client_address_header }} '^(\[.*\]):\d+$' '\1' if { var(req.hop) -m found }
-        {% for hop in range(1, 9) %}
-        http-request set-src req.hdr_ip({{ client_address_header }},-{{ hop }}) if { src -f {{ trusted }} }
-          {%- for later in range(1, hop) %} { req.hdr_ip({{ client_address_header }},-{{ later }}) -m found }{% endfor +%}
-        {% endfor %}
-        {% endif %}
-        {% endcall %}
-    frontend/00-health:
-      template: |
-        {% from "_stages" import has_engine %}
-        {% if health_path and not result_of(has_engine) %}
-        # The health check of load balancers.
-        http-request set-log-level silent if { path {{ health_path }} }
-        http-request return status 503 content-type text/plain string "draining\n" if { var(proc.haptic_draining) -m found } { path {{ health_path }} }
-        http-request return status 200 content-type text/plain string "ok\n" if { path {{ health_path }} }
-        {% endif %}
+        {# Sets `src` and `txn.scheme` to those of the client. #}
+        {% with _stage = "client" %}{% include "_engine-stage" %}{% endwith %}
     frontend/00-identify-trace:
       template: |
         {# W3C Trace Context. A valid `traceparent` keeps its trace ID and gets a new span ID. Any other request starts a trace. #}
@@ -1033,60 +952,16 @@ spec:
         {% endif %}
     frontend/00-identify:
       template: |
-        {% from "_stages" import stage %}
-        {% call stage("identity") %}
-        # Request ID: an incoming one is kept, so that a request can be traced across proxies, unless it could not be logged as it is.
-        http-request set-header X-Request-ID %[uuid] unless { req.fhdr_cnt(x-request-id) eq 1 } { req.fhdr(x-request-id) -m reg '^[!#-\x5b\x5d-~]{1,128}$' }
-        http-request set-var(txn.request_id) req.fhdr(x-request-id)
-        {% endcall %}
+        {# Responds to the health check, and sets `txn.request_id`. #}
+        {% with _stage = "identity" %}{% include "_engine-stage" %}{% endwith %}
     frontend/00-normalize-path:
       template: |
-        {% from "_reasons" import with_reason %}
-        {% from "_stages" import stage %}
-        {% call stage("target") %}
-        {% set is_absolute %}{ fc_http_major 1 } !{ url_beg / } !{ url '*' }{% endset %}
-        # A tunnel, a URL without a path, or one with user information could reach another path than that of its route.
-        {% call with_reason("bad_request") %}
-        http-request deny deny_status 400 if { method CONNECT } || {{ is_absolute }} !{ path_beg / } || {{ is_absolute }} { url,field(3,/) -m sub @ }
-        {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
-        # An absolute URL must name the same host as the header.
-        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
-        http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
-        {% endif %}
-        {% endcall %}
-        {% if normalize_paths %}
-        {% set if_needed %}if { var(txn.sent_target) -m found }{% endset %}
-        # The path is normalized if it needs it. These actions would also rewrite the query, so that is saved and restored.
-        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
-        http-request set-pathq %[path] {{ if_needed }}
-        {% for step in ["percent-decode-unreserved strict", "percent-to-uppercase strict", "path-merge-slashes", "path-strip-dot", "path-strip-dotdot full"] %}
-        http-request normalize-uri {{ step | split | words }} {{ if_needed }}
-        {% endfor %}
-        http-request set-pathq %[path]%[var(txn.sent_target),regsub('^[^?]*','')] {{ if_needed }}
-        {% endif %}
-        {% endcall %}
+        {# Validates the target, and normalises its path. #}
+        {% with _stage = "target" %}{% include "_engine-stage" %}{% endwith %}
     frontend/10-forwarded:
       template: |
-        {% from "_stages" import stage %}
-        {% call stage("forwarding") %}
-        # Forwarding headers from clients are untrusted, so they are replaced. CGI-style servers treat _ as -.
-        {% set kept = trusted_proxy_headers if trusted_proxies else [] %}
-        {% for name in kept %}
-        http-request set-var(req.kept_header_{{ loop.index }}) req.fhdr({{ name }}) if { var(req.hop) -m found }
-        {% endfor %}
-        http-request del-header x-forwarded -m beg
-        http-request del-header '^(?:x_forwarded|(?:x[-_](?:real[-_]ip|original-forwarded-for|scheme)|forwarded|proxy)$)|(?:forwarded_for|_forwarded-for)$' -m reg if { req.hdr_names -m reg _|forwarded|proxy|x-scheme }
-        http-request add-header X-Forwarded-For %[src]
-        http-request add-header X-Forwarded-Proto %[var(txn.scheme)]
-        http-request add-header X-Forwarded-Host %[req.hdr(host,1)]
-        {# The pod's own port is not the one that the client used. #}
-        http-request add-header X-Forwarded-Port %[str(https),strcmp(txn.scheme),iif(80,443)]
-        http-request set-header X-Forwarded-Port %[req.hdr(host,1),port_only] if { req.hdr(host,1),port_only -m int 1:65535 }
-        http-request set-header X-Real-IP %[src]
-        {% for name in kept %}
-        http-request set-header {{ name }} %[var(req.kept_header_{{ loop.index }})] if { var(req.kept_header_{{ loop.index }}) -m found }
-        {% endfor %}
-        {% endcall %}
+        {# Replaces the forwarding headers, because a client can forge them. #}
+        {% with _stage = "forwarding" %}{% include "_engine-stage" %}{% endwith %}
     frontend/20-responses:
       template: |
         {% include "_early-responses" %}
@@ -1100,31 +975,11 @@ spec:
         {% endif %}
     frontend/50-routing:
       template: |
-        {# All frontends share one routing table, stored in maps, so the cost per request does not grow with the routes.
-           The key is the host followed by the path. Hosts that contain `/` are rejected, so keys are unambiguous. #}
-        {% from "_reasons" import with_reason %}
-        {% from "_stages" import frontend_variables, stage %}
-        {% macro entries(key, host) -%}
-          %[{{ key }},map_str({{ map_file("path-exact.map") }})]^%[{{ key }},map_str({{ map_file("path-prefix-exact.map") }})]^
-          {#- #}%[{{ key }},map_beg({{ map_file("path-prefix.map") }})]^%[{{ host }},map_str({{ map_file("host-default.map") }})]^
-        {%- endmacro %}
-        {% call stage("key") %}
-        # Route: the host and the path for the lookup.
-        http-request set-var(txn.host) req.hdr(host,1),field(1,:),rtrim(.),lower
-        {% call with_reason("bad_request") %}
-        http-request deny deny_status 400 if { var(txn.host) -m sub / }
-        {% endcall %}
-        http-request set-var(txn.path) path
-        {% endcall %}
+        {# All frontends share one routing table, stored in maps, so the cost per request does not grow with the routes. #}
+        {% from "_stages" import frontend_variables %}
+        {% with _stage = "key" %}{% include "_engine-stage" %}{% endwith %}
         {{ hook("routing-path", variables=result_of(frontend_variables)) }}
-        {% call stage("route") %}
-        # The entries for the exact path, a prefix and the default, of the host, else of its wildcard, else of any host. The first wins.
-        http-request set-var-fmt(req.of_host) '%[var(txn.backend)]^{{ entries("var(txn.host),concat(,txn.path)", "var(txn.host)") }}'
-        http-request set-var-fmt(txn.wildcard) '*.%[var(txn.host),field(2,.,0)]' if { var(req.of_host) -m str ^^^^^ }
-        http-request set-var-fmt(req.of_wildcard) '{{ entries("var(txn.wildcard),concat(,txn.path)", "var(txn.wildcard)") }}' if { var(txn.wildcard) -m found }
-        http-request set-var-fmt(req.of_any_host) '{{ entries("var(txn.path)", "str(*)") }}' if { var(req.of_wildcard) -m str ^^^^ }
-        http-request set-var(txn.backend,ifnotempty) var(req.of_host),concat(,req.of_wildcard),concat(,req.of_any_host),word(1,^)
-        {% endcall %}
+        {% with _stage = "route" %}{% include "_engine-stage" %}{% endwith %}
         {{ hook("routed", variables=result_of(frontend_variables)) }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
     global/00-haptic-version:
@@ -1139,7 +994,7 @@ spec:
         tune.http.maxhdr 512
     global/10-normalize-path:
       template: |
-        {# HAProxy marks `normalize-uri` as experimental. #}
+        {# Users' rules may rely on this for `normalize-uri`, which HAProxy marks as experimental. #}
         {% if normalize_paths %}
         expose-experimental-directives
         {% endif %}
@@ -1152,15 +1007,15 @@ spec:
       template: |
         {# Lets the bundled backends reuse connections for more requests, as far as the lines of the section `defaults haptic` allow. #}
         {% macro allow_connection_reuse(defaults) %}
-          {% from "_connections" import configures_checks, own_handling %}
-          {% from "_stages" import has_engine %}
+          {% from "_connections" import connection_settings %}
+          {% set own = result_of(connection_settings, [defaults]) %}
           {% if not defaults | directives("http-reuse") %}{{ emit("_connection-reuse", key=["first"]) }}{% endif +%}
-          {% if result_of(has_engine) and defaults | directives(own_handling) | length <= error_pages | length %}
+          {# Each error page has a bundled `http-error` line. #}
+          {% if own.handling_lines <= error_pages | length %}
             {{ emit("_connection-reuse", key=["unsafe"]) }}
           {% endif %}
-          {% if not result_of(configures_checks, [defaults]) %}{{ emit("_connection-reuse", key=["checks"]) }}{% endif +%}
-          {% set timeouts = [connect_timeout] + defaults | directives("timeout", "connect") | map("last") | list %}
-          {{ emit("_connection-reuse", key=["connect-timeout"], value=timeouts | last) }}
+          {% if not own.configures_checks %}{{ emit("_connection-reuse", key=["checks"]) }}{% endif +%}
+          {{ emit("_connection-reuse", key=["connect-timeout"], value=own.connect_timeout or connect_timeout) }}
         {% endmacro %}
 
         {# Prints the alternative that keeps the retry of an HTTP/2 request, if it is used only for a request that was not sent. #}
@@ -1224,24 +1079,9 @@ spec:
         {% endmacro %}
     routed/20-https-redirect:
       template: |
-        {# The hook `routed` runs once `txn.backend` is known. The map has the backends that differ from the global setting. #}
-        {% from "_reasons" import with_reason %}
-        {% from "_stages" import stage %}
-        {% call stage("redirect") %}
-        {% set wanted = "var(txn.backend,-),map_str(" ~ map_file("https-redirect.map") ~ "," ~ ("true" if https_redirect else "false") ~ ")" %}
-        {% set port = "" if public_https_port == 443 else ":" ~ public_https_port %}
-        # The redirect to HTTPS and HSTS, as the settings and the maps of backends have them.
-        {% call with_reason("redirect") %}
-        http-request redirect location {{ ("https://%[req.hdr(host),host_only]" ~ port ~ "%[pathq]") | literal }} code 308 if { var(txn.scheme) -m str http } { {{ wanted }} -m str true } !{ path_beg /.well-known/acme-challenge/ }
-        {% endcall %}
-        {% endcall %}
+        {# The hook `routed` runs once `txn.backend` is known. #}
+        {% with _stage = "redirect" %}{% include "_engine-stage" %}{% endwith %}
     routed/30-hsts:
       template: |
-        {% from "_stages" import stage %}
-        {% call stage("hsts") %}
-        {% if hsts %}
-        http-request set-var-fmt(txn.hsts) {{ hsts | log_format }} if { var(txn.scheme) -m str https }
-        {% endif %}
-        http-request set-var(txn.hsts) var(txn.backend),map_str({{ map_file("hsts.map") }}) if { var(txn.scheme) -m str https }
-        {% endcall %}
+        {% with _stage = "hsts" %}{% include "_engine-stage" %}{% endwith %}
         http-after-response set-header Strict-Transport-Security %[var(txn.hsts)] if { var(txn.hsts) -i -m beg max-age }

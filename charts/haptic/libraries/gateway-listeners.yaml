@@ -10,11 +10,10 @@ spec:
       template: |
         {# `binds([gateway, port], frontend, wanted)` prints the bind lines for the modes in `wanted`. Each port is a unit, so that one
            which cannot be bound costs no other. #}
-        {% from "_gateway" import hop_name %}
-        {% from "_secrets" import join_pem %}
+        {% from "_gateway" import join_pem %}
 
         {% macro bind_socket(frontend, id, port, mode, hop) %}
-        {% set place = {"address": "abns@haptic-" ~ hop_name(id, port.port, mode), "accept_proxy": true} if hop
+        {% set place = {"address": "abns@haptic-" ~ port.hops[mode], "accept_proxy": true} if hop
             else {"address": port.address, "dual_stack": true} %}
         {% set name = port.socket ~ {"sni": "/sni", "terminate": "/tls"} | dig(mode) | default("", true) %}
         {% set tls = namespace(options={}) %}
@@ -77,20 +76,16 @@ spec:
       template: |
         {% from "route-declarations" import add_listener %}
         {% for entry in entries %}{{ add_listener(*entry) }}{% endfor +%}
-    _lookup-hop-name:
-      template: |
-        {% from "_gateway" import hop_name %}
-        {{ returns(hop_name(*key)) }}
     gateway-hops:
       template: |
-        {% from "_gateway" import hop_name %}
         {% set sockets = collected_keys("gateway-sockets", item.metadata.namespace ~ "/" ~ item.metadata.name) | list %}
         {% for id, port, mode in sockets
             if mode == "terminate" or (mode == "https" and ([id, port, "terminate"] in sockets or [id, port, "passthrough"] in sockets)) %}
-        backend gateway-hop:{{ hop_name(id, port, mode) }} from haptic-tcp
+        {% set hop = (collected("gateway-ports", id, port) | first).hops[mode] %}
+        backend gateway-hop:{{ hop }} from haptic-tcp
           # The frontend behind this hop has the timeouts.
           timeout tunnel 24d
-          server {{ mode }} abns@haptic-{{ hop_name(id, port, mode) }} send-proxy-v2
+          server {{ mode }} abns@haptic-{{ hop }} send-proxy-v2
         {% endfor %}
     gateway-http-binds:
       template: |

@@ -41,11 +41,3 @@ spec:
         {% for message in collected("_gateway-route-problems", item.kind | lower ~ "s", item.metadata.namespace, item.metadata.name) | unique %}
           {{ warn(message, reason="UnresolvedReference", hint="fix the Service or the route's policies; until then its requests fail") }}
         {% endfor %}
-    _lookup-ca-bundle:
-      template: |
-        {% from "_secrets" import join_pem %}
-        {{ returns(ca_file(name, result_of(join_pem, key, "ca.crt"))) }}
-    _lookup-gateway-client:
-      template: |
-        {% from "_secrets" import find, declare_key_pair %}
-        {{ returns(result_of(declare_key_pair, result_of(find, "secrets", *name.split("/")), keep_last=false)) }}

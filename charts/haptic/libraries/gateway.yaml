@@ -463,6 +463,10 @@ spec:
       template: '{{ translate("haptic:frontends/80-gateway-classes", none) }}'
     gateway-class:
       template: '{{ translate("haptic:gateway-class", item) }}'
+    frontends/80-gateway-haptic-grants:
+      template: '{{ translate("haptic:frontends/80-gateway-haptic-grants", none) }}'
+    _gateway-grant:
+      template: '{{ translate("haptic:_gateway-grant", item) }}'
     frontends/80-gateway-tenants:
       template: '{{ translate("haptic:frontends/80-gateway-tenants", none) }}'
     _gateway-early-offer:
@@ -583,7 +587,7 @@ spec:
 
         {# Returns a digest of the CAs and revocation lists of a port. #}
         {% macro ca_version(port) %}
-        {% from "_secrets" import join_pem %}
+        {% from "_gateway" import join_pem %}
         {% set text = result_of(join_pem, port.client_authorities, "ca.crt") ~ result_of(join_pem, port.client_revocations, "ca.crl") %}
         {{ returns((text | sha256)[:32]) }}
         {% endmacro %}
@@ -698,10 +702,10 @@ spec:
         {{ render_each("gateway-hops", gateways) }}
     _gateway:
       template: |
-        {# Names the second hop of a port. Abstract sockets belong to the network namespace, so the name includes the address. #}
-        {% macro hop_name(gateway, port, mode) %}
-          {{- ([bind_address or "", http_port, gateway, port, mode] | join(" ") | sha256)[:32] }}
-        {%- endmacro %}
+        {# Returns the PEM text under a key of all sources, which are [resource, namespace, name]. #}
+        {% macro join_pem(sources, key) %}
+          {{ returns(translate("haptic_joined_pem", {"sources": sources, "key": key})) }}
+        {% endmacro %}
     backends/60-gateway:
       template: |
         {# Loaded from the start, so that a new backend needs no reload on HAProxy 3.4. With policies, `backends/52-annotated` has the others. #}

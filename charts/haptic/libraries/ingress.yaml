@@ -338,6 +338,12 @@ spec:
       template: '{{ translate("haptic:_route-policy-targets", none) }}'
     _route-policy:
       template: '{{ on_failure(render="_route-policy-targets") }}{{ translate("haptic:_route-policy", item) }}'
+    units/43-haptic-ingress-neighbours:
+      template: '{{ translate("haptic:units/43-haptic-ingress-neighbours", none) }}'
+    _ingress-canary-host:
+      template: '{{ translate("haptic:_ingress-canary-host", item) }}'
+    _ingress-neighbour:
+      template: '{{ translate("haptic:_ingress-neighbour", item) }}'
     units/44-haptic-host-declarations:
       template: '{{ translate("haptic:units/44-haptic-host-declarations", none) }}'
     _ingress-host-declarations:
@@ -372,6 +378,26 @@ spec:
       template: '{{ translate("haptic:units/69-route-policy-statuses", none) }}'
     _route-policy-status:
       template: '{{ translate("haptic:_route-policy-status", item) }}'
+    _backend-lines:
+      template: |
+        {# Returns the lines of a backend before and after the operator's `own_rules`. #}
+        {% from "_connections" import configures_checks, reuses_for_unsafe_methods %}
+        {% set rules, external = request.rules, request.external %}
+        {% set _is_repeatable = rules | dig("is_repeatable") %}
+        {% set _own_texts = [request.own_rules] + (rules | dig("directives") or []) %}
+
+        {% set retries %}{% if request.has_default_retries %}{% include "ingress-retries" %}{% endif %}{% endset %}
+        {% set rule_lines %}{% if rules %}{% include "_backend-rules" %}{% endif %}{% endset %}
+        {% set _rule_texts = [rule_lines, request.own_rules] %}
+        {% set first_lines %}{% if request.is_http %}{% include "_first-rules" %}{% endif %}{% endset %}
+        {% set last_lines %}
+          {% if external %}{% include "_external-name" %}{% endif +%}
+          {% if request.is_http %}{% include "_last-rules" %}{% endif %}
+        {% endset %}
+
+        {{ returns({"before": [first_lines ~ retries, rule_lines], "after": last_lines,
+            "reuses_for_unsafe_methods": result_of(reuses_for_unsafe_methods, _own_texts),
+            "allows_default_check": collected("_connection-reuse", "checks") | length > 0 and not result_of(configures_checks, _own_texts)}) }}
     _backend-rules:
       template: |
         {# Prints the `rules` in which a backend differs from a plain one. #}
@@ -417,13 +443,12 @@ spec:
       template: |
         {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` and `name` are expressions for the
            destination's port and name. With `is_trusted`, it may be private. #}
-        {% from "_private-networks" import private_networks %}
         {# Linux connects to the local host for an unspecified address. #}
         http-request deny deny_status 503 if { dst 0.0.0.0/32 ::/128 }
         {% if untrusted_tenants is not false and not is_trusted %}
         {% set networks = file("allowed-networks.list", external_names.allowed_networks | default([]) | join("\n") ~ "\n") %}
         {% set names = file("allowed-names.list", external_names.allowed_names | default([]) | join("\n") ~ "\n") %}
-        {% for private in ["dst " ~ private_networks | join(" "), "dst_is_local"] %}
+        {% for private in ["dst " ~ translate("haptic_private_networks", none) | join(" "), "dst_is_local"] %}
         http-request deny deny_status 503 if { {{ private | split | words }} } !{ dst -f {{ networks }} } !{ {{ name | literal }} -m str -f {{ names }} }
         {% endfor %}
         {% endif %}
@@ -462,57 +487,23 @@ spec:
     _first-rules:
       template: |
         {# HAProxy warns about a `tcp-response` rule that follows `http-response`. Without one, `_last-rules` has these rules. #}
-        {% from "_connections" import lines_in, reuses_for_unsafe_methods %}
-        {% if result_of(lines_in, _rule_texts, "http-response") and result_of(reuses_for_unsafe_methods, _own_texts) %}
+        {% from "_connections" import connection_settings, reuses_for_unsafe_methods %}
+        {% if result_of(connection_settings, _rule_texts).has_response_rules and result_of(reuses_for_unsafe_methods, _own_texts) %}
         {% include "_response-waits" %}
         {% endif %}
-    _ingress-certificate:
+    _handled-annotations:
       template: |
-        {# Declares the certificate `tls` of an Ingress. #}
-        {% from "_secrets" import find, declare_key_pair %}
-        {% set secret, label = result_of(find, "secrets", *tls.secret), "Secret " ~ tls.secret | join("/") %}
-        {% set path = tls.field if tls.field is startingwith("spec.") else none %}
-        {% if resources.secrets is undefined %}
-          {{ warn(tls.field ~ " has no effect, because the library ssl is not loaded", field=path, hint="add ssl to spec.libraryRefs") }}
-        {% elif not secret %}
-          {{ warn(label ~ " does not exist", reason="UnresolvedReference", detail="NotFound", field=(path ~ ".secretName") if path else none,
-              reference={"kind": "Secret", "namespace": tls.secret[0], "name": tls.secret[1]},
-              hint="create the Secret; until then its hosts get the default certificate") }}
-        {% else %}
-          {# An issuer may create the Secret empty and fill it once a challenge has passed through this Ingress. #}
-          {% set is_filled = secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt") %}
-          {% call try_part(field=tls.field ~ " (" ~ label ~ ")", at=path, severity="error" if is_filled else "warning") %}
-            {% if tls.invalid_hosts %}
-              {{ warn(tls.field ~ ": hosts that are not lower-case DNS names are skipped: " ~ tls.invalid_hosts | join(", "),
-                  reason="InvalidValue", severity="error", hint="fix the hosts") }}
-            {% endif %}
-            {% set pem = result_of(declare_key_pair, secret) if tls.hosts or not tls.invalid_hosts else none %}
-            {% if pem and tls.entries == "plain" %}
-              {{ crt_list_entry("https.crtlist", pem, sni=tls.hosts) }}
-            {% elif pem %}
-              {% for entry in translate("haptic_ingress_certificate", {"metadata": select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]),
-                  "spec": spec or {}, "names": tls.hosts or certificate_names(pem), "extra_hosts": extra_hosts,
-                  "subjects": certificate_names(pem) if is_like_nginx else []}) %}
-                {% if entry.ca %}{% include "_client-ca" %}{% else %}{{ crt_list_entry("https.crtlist", pem, sni=entry.sni) }}{% endif +%}
-              {% endfor %}
-            {% endif %}
-          {% endcall %}
-        {% endif %}
-    _ingress-outline:
-      template: |
-        {# What `haptic migrate convert` reads of the Ingress `item`. #}
-        {% do file("outline_" ~ item.metadata.namespace ~ "_" ~ item.metadata.name, outline | tojson, sensitive=true) %}
+        {# Returns the keys that other libraries implement. #}
+        {{ returns(hook("handled-annotations") | split | list) }}
     _last-rules:
       template: |
         {# The last rules of every HTTP backend. `_own_texts` have the operator's lines. #}
-        {% from "_connections" import http2_scheme, lines_in, reuses_for_unsafe_methods %}
+        {% from "_connections" import connection_settings, http2_scheme, reuses_for_unsafe_methods %}
         {% set can_await = result_of(reuses_for_unsafe_methods, _own_texts | default([])) %}
         {% set scheme = http2_scheme() %}
-        {% if annotation_vocabularies is defined %}
         {# Every other rule sees the normalised path. One that a rule has edited stays as it is. #}
         # Some routes get the path as the client has sent it.
         http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
-        {% endif %}
         {% if can_await and not _is_repeatable %}
         {% include "_await-response" %}
         {% elif can_await %}
@@ -524,64 +515,15 @@ spec:
         http-request set-bc-tos 0 unless { method GET HEAD OPTIONS }
         http-request add-header Connection close if !{ method GET HEAD OPTIONS } || !{ internal.htx.has_eom }
         {% endif %}
-        {% if can_await and not result_of(lines_in, _rule_texts | default([]), "http-response") %}
+        {% if can_await and not result_of(connection_settings, _rule_texts | default([])).has_response_rules %}
         {% include "_response-waits" %}
         {% endif %}
         {# HAProxy would send the client's scheme, or else `https`. #}
         # An HTTP/2 backend gets the scheme of its own connection, and an authority.
         http-request set-uri %[{{ scheme }}]://%[req.fhdr(host)]%[pathq] if { {{ scheme }} -m found } { path_beg / } { req.fhdr(host) -m reg ^[^/@]+$ }
-    _lookup-authority:
+    _own-rules:
       template: |
-        {% from "_secrets" import find, read %}
-        {% set object = result_of(find, name, *key) %}
-        {% set ca, crl = result_of(read, object, "ca.crt", ""), result_of(read, object, "ca.crl", "?") %}
-        {{ returns(object and {"has_certificates": not not ca, "error": ca_error(ca),
-            "revocations": "valid" if "-----END X509 CRL-----" in crl else "invalid" if crl else "absent"}) }}
-    _lookup-backend-lines:
-      template: |
-        {# Returns the lines of a backend before and after the operator's `own_rules`. #}
-        {% from "_connections" import configures_checks, reuses_for_unsafe_methods %}
-        {% set request = key[0] %}
-        {% set rules, external = request.rules, request.external %}
-        {% set _is_repeatable = rules | dig("is_repeatable") %}
-        {% set _own_texts = [request.own_rules] + (rules | dig("directives") or []) %}
-
-        {% set retries %}{% if request.has_default_retries %}{% include "ingress-retries" %}{% endif %}{% endset %}
-        {% set rule_lines %}{% if rules %}{% include "_backend-rules" %}{% endif %}{% endset %}
-        {% set _rule_texts = [rule_lines, request.own_rules] %}
-        {% set first_lines %}{% if request.is_http %}{% include "_first-rules" %}{% endif %}{% endset %}
-        {% set last_lines %}
-          {% if external %}{% include "_external-name" %}{% endif +%}
-          {% if request.is_http %}{% include "_last-rules" %}{% endif %}
-        {% endset %}
-
-        {{ returns({"before": [first_lines ~ retries, rule_lines], "after": last_lines,
-            "reuses_for_unsafe_methods": result_of(reuses_for_unsafe_methods, _own_texts),
-            "allows_default_check": collected("_connection-reuse", "checks") | length > 0 and not result_of(configures_checks, _own_texts)}) }}
-    _lookup-certificate:
-      template: |
-        {% from "_secrets" import find, declare_key_pair %}
-        {% set secret = result_of(find, "secrets", *key) %}
-        {% call try_part(field=name, severity="warning") %}
-          {% set path = secret and result_of(declare_key_pair, secret, invalid="") %}
-          {{ returns(path and {"path": path, "names": certificate_names(path)}) }}
-        {% endcall %}
-    _lookup-check:
-      template: |
-        {{ returns({"Err": "it needs the library annotations"}) }}
-        {% with check = key[0] | fromjson %}{% include "_request-checks" ignore missing %}{% endwith %}
-    _lookup-claimed-annotations:
-      template: |
-        {{ returns(hook("handled-annotations") | split | list) }}
-    _lookup-key-pair:
-      template: |
-        {% from "_secrets" import find, read %}
-        {% set secret = result_of(find, "secrets", *key) %}
-        {{ returns(secret and {"error": certificate_error(result_of(read, secret, "tls.crt", ""), result_of(read, secret, "tls.key", ""))}) }}
-    _lookup-own-rules:
-      template: |
-        {# Returns the operator's lines for an HTTP backend. #}
-        {% set wanted, owner = key %}
+        {# Returns the operator's lines for the HTTP backend `wanted`. #}
         {% set text %}
           {%- include "_route-backend" +%}
           {% if owner == "ingress" %}
@@ -590,64 +532,15 @@ spec:
           {% endif %}
         {% endset %}
         {{ returns(text) }}
-    _lookup-private-networks:
+    _printable-rules:
       template: |
-        {% from "_private-networks" import private_networks %}
-        {{ returns(private_networks) }}
-    _lookup-raw-text:
-      template: |
-        {% call try_part(field=name) %}
-          {% if untrusted_tenants %}{{ fail("the setting untrusted_tenants does not allow HAProxy directives", hint="remove the annotation") }}{% endif +%}
-          {{ "" | raw }}{{ returns(true) }}
-        {% endcall %}
-    _lookup-rules:
-      template: |
-        {# Fails if the rules of a backend cannot be printed. #}
-        {% set rules = key[0] %}
+        {# Fails if the `rules` of a backend cannot be printed. #}
         {% set printable %}{% include "_backend-rules" %}{% endset %}
-    _lookup-secret-file:
-      template: |
-        {# Declares the file `name` for a server keyword. Its path is none without the Secret, and empty without the entry. #}
-        {% from "_secrets" import find, read, declare_key_pair %}
-        {% set secret, entry, keyword = result_of(find, "secrets", key[0], key[1]), key[2], key[3] %}
-        {% set pem = result_of(read, secret, entry) %}
-        {{ returns(secret and pem and (result_of(declare_key_pair, secret, name) if keyword == "crt" else ca_file(name, pem))) }}
-    _lookup-yaml:
-      template: |
-        {% call try_part(field=name, at="metadata.annotations['" ~ name | replace("annotation ", "") ~ "']") %}{{ returns(key[0] | fromyaml) }}{% endcall +%}
-    _private-networks:
-      template: |
-        {% set private_networks = ["10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1", "fc00::/7"] %}
     _route-backend:
       template: |
         {# The operator's lines for the HTTP backend `wanted` of a route. #}
         {{- hook("route-backend", variables={"backend": {"name": wanted.name, "namespace": wanted | dig("namespace"),
             "service": wanted | dig("service"), "port": wanted | dig("port")}}) -}}
-    _secrets:
-      template: |
-        {# Reads keys and certificates, which never reach the translator. #}
-        {% macro find(resource, namespace_name, name) %}
-          {{ returns(resources[resource].get_single(namespace_name, name) if resources[resource] is defined else none) }}
-        {% endmacro %}
-
-        {# Returns the text under a key of a Secret or ConfigMap. Without `invalid`, data that is not text is an error. #}
-        {% macro read(object, key, invalid=none) %}
-          {% set data = object | dig("data", key) or "" %}
-          {{ returns(data if object | dig("kind") == "ConfigMap" else object | dig("stringData", key) or data | b64decode(invalid=invalid)) }}
-        {% endmacro %}
-
-        {# Declares the key pair of a Secret, and returns its path. #}
-        {% macro declare_key_pair(secret, name=none, invalid=none, keep_last=true) %}
-          {{ returns(certificate(name or secret.metadata.namespace ~ "_" ~ secret.metadata.name ~ ".pem",
-              result_of(read, secret, "tls.crt", invalid), result_of(read, secret, "tls.key", invalid),
-              keep_last=keep_last, uid=secret.metadata.uid | default(none))) }}
-        {% endmacro %}
-
-        {# Returns the PEM text under a key of all sources, which are [resource, namespace, name]. #}
-        {% macro join_pem(sources, key) %}
-          {% macro text_of(source) %}{{ returns(result_of(read, result_of(find, *source), key) | trim ~ "\n") }}{% endmacro %}
-          {{ returns(results_of(text_of, sources) | join) }}
-        {% endmacro %}
     backends/40-ingress-closed:
       template: |
         {% from "_reasons" import set_reason %}
@@ -750,20 +643,6 @@ spec:
             {{ emit("routing-wildcards", key=["listeners.map", socket]) }}
           {% endif %}
         {% endmacro %}
-    routed/10-closed-paths:
-      template: |
-        {% from "_reasons" import with_reason %}
-        {% from "_stages" import has_engine %}
-        {% if not result_of(has_engine) %}
-        {% set owner, closed = "var(txn.backend),field(1,_)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
-        # A path under a closed prefix is denied, but only where a route of the same namespace would serve it.
-        http-request set-var(req.closing) {{ owner }} if { {{ owner }},map_str({{ map_file("closed-namespaces.map") }}) -m found }
-        {% call with_reason("route_closed") %}
-        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.host),concat(,txn.path),{{ closed }} -m found }
-        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.wildcard),concat(,txn.path),{{ closed }} -m found } { var(txn.wildcard) -m found }
-        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.path),{{ closed }} -m found } { var(req.of_any_host) -m found }
-        {% endcall %}
-        {% endif %}
     routed/99-nearby:
       template: |
         {# Prefers the endpoints for this pod's node, then those for its zone. `txn.backend` keeps its value for logs and metrics.

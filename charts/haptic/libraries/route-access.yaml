@@ -63,9 +63,9 @@ spec:
       template: |
         {# Declares the crt-list `entry` of the certificate `pem` for a host with a client CA. It requests a certificate but does not
            require one, because the host's other Ingresses may need none. #}
-        {% from "_secrets" import find, read %}
-        {% set secret, name = result_of(find, "secrets", *entry.ca.split("/")), entry.ca | replace("/", "_") %}
-        {% set ca, crl = result_of(read, secret, "ca.crt"), result_of(read, secret, "ca.crl") %}
+        {% set sources, name = [["secrets"] + entry.ca.split("/")], entry.ca | replace("/", "_") %}
+        {% set ca = translate("haptic_stored_text", {"sources": sources, "key": "ca.crt"}) %}
+        {% set crl = translate("haptic_stored_text", {"sources": sources, "key": "ca.crl"}) %}
         {% set version = ((ca ~ crl) | sha256)[:16] %}
         {{ crt_list_entry("https.crtlist", pem, sni=entry.sni, options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", ca).strip()
             ~ (" crl-file " ~ crl_file(name ~ "_crl.pem", crl).strip() if crl else "")) }}
@@ -116,55 +116,6 @@ spec:
         {% endfor %}
         http-request lua.decide if { var(txn.waits) -m str firewall }
         {% endif %}
-    _lookup-granted-secrets:
-      template: |
-        {{ returns(request_plugin_secrets(name)) }}
-    _request-checks:
-      template: |
-        {# Reads the Secrets of a check, and declares it for the request host. Secrets never reach the translator. #}
-        {% from "_secrets" import find, read %}
-
-        {# Returns `{entries}` with a pair of name and text for each key, or `{error}`. #}
-        {% macro read_secret(tenant, reference, keys, optional_keys=[], kind="Secret") %}
-          {% set path = reference.split("/") if "/" in reference else [tenant, reference] %}
-          {% set secret, label = result_of(find, kind | lower ~ "s", *path), "the " ~ kind ~ " " ~ path | join("/") %}
-          {% set data = dict(secret | dig("data") or {}, **(secret | dig("stringData") or {})) %}
-          {% set used = (data | list if keys is none else keys + (optional_keys | select("in", data) | list)) %}
-          {# Without `keys`, a plugin gets all that exist, as REFERENCE/KEY. Bytes that are not text stay encoded. #}
-          {% macro entry(key) %}
-            {% set text = result_of(read, secret, key, "") %}
-            {{ returns([key, text] if keys is not none else [reference ~ "/" ~ key, text] if text or not data[key]
-                else [reference ~ "/" ~ key ~ ":base64", data[key]]) }}
-          {% endmacro %}
-          {% macro problem(key) %}{{ returns(none if result_of(entry, key)[1] else label ~ " has no text under the key `" ~ key ~ "`") }}{% endmacro %}
-          {# The check's ID is a published digest of the entries. With the UID, it cannot confirm a guess of a weak Secret. #}
-          {% set uid = secret | dig("metadata", "uid") %}
-          {{ returns({"entries": results_of(entry, used) + ([[reference ~ "/:uid", uid]] if uid else []),
-              "error": none if keys is none else results_of(problem, used) | select | first | default(none) if secret else label ~ " is missing"}) }}
-        {% endmacro %}
-
-        {# `check` has tenant, owner, kind, plugin, settings, on_failure, ca_config_map, and secret and other_secrets: {name, keys, optional_keys}. #}
-        {% macro read_granted(reference) %}{{ returns(result_of(read_secret, check.tenant, reference, none)) }}{% endmacro %}
-        {% macro read_own(own) %}{{ returns(result_of(read_secret, check.tenant, own.name, own | dig("keys") or [], own.optional_keys or [])) }}{% endmacro %}
-        {% macro read_ca(name) %}
-          {{ returns(result_of(read_secret, check.tenant, name, ["ca.crt"], [], "ConfigMap") if resources.configmaps is defined
-              else {"error": "ConfigMaps are not watched; load the library gateway, or use issuer-ca-secret"}) }}
-        {% endmacro %}
-        {% set secrets = results_of(read_granted, request_plugin_secrets(check.plugin)) if check.plugin
-            else results_of(read_own, ([check.secret] if check.secret else []) + (check.other_secrets or []))
-                + results_of(read_ca, [check.ca_config_map] if check.ca_config_map else []) %}
-        {% set settings = check.settings if check.kind != "plugin" and check.settings else {} %}
-        {% set headers = ((settings | dig("claim_headers") or []) + (settings | dig("bearer", "claim_headers") or [])) | map("first") | list
-            + ([settings.id_token_header] if (settings | dig("id_token_header") or "authorization") | lower != "authorization" else []) %}
-        {% set result = secrets | selectattr("error") | first or declare_request_check(dict(
-            select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
-            secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls)) %}
-        {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif +%}
-        {% if result.id is defined and settings | dig("cookie_domain") %}{{ emit("_cookie-domains", key=["all"]) }}{% endif +%}
-        {{ returns({"Err": result.error} if result.error else {"Ok": {"id": result.id, "reads_body": result.reads_body is true,
-            "body_bytes": result.body_bytes, "accepts_partial_body": result.accepts_partial_body, "sees_responses": result.sees_responses,
-            "name": "plugin:" ~ check.plugin if check.kind == "plugin" else "jwt-or-oidc" if settings | dig("bearer") else check.kind,
-            "headers": headers, "is_optional": check.on_failure == "allow"}}) }}
     annotation-password:
       template: |
         {# HAProxy computes every hash of a userlist whenever it loads, so their cost is limited. The agent needs no userlist. #}

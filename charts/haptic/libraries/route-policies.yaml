@@ -82,14 +82,14 @@ spec:
         filter spoe engine haptic-checks config {{ file("request-host.conf", messages) }}
         {% for object in outer %}{{ run_checks(object) }}{% endfor +%}
         {% endif %}
-        {% for name, agent in firewall_agents | default({}) | dictsort %}
+        {% for name, agent in firewall_agents | dictsort %}
         {% set messages %}{% include "_firewall-messages" %}{% endset %}
         filter spoe engine haptic-firewall-{{ name }} config {{ file("spoe-firewall-" ~ name ~ ".conf", messages) }}
         {% endfor %}
-        {% if outer %}{% include "_firewall-rules" ignore missing %}{% endif %}
-        {% if outer and (has_checks or firewall_agents is defined and firewall_agents) %}{{ count_connection() }}{% endif +%}
+        {% if outer %}{% include "_firewall-rules" %}{% endif %}
+        {% if outer and (has_checks or firewall_agents) %}{{ count_connection() }}{% endif +%}
         {% if has_checks %}{{ run_checks("the route") }}{% endif +%}
-        {% include "_firewall-rules" ignore missing %}
+        {% include "_firewall-rules" %}
         {% if has_checks and "responses" in request_plugin_features() %}
         {% set is_changed %}if { var(txn.response_checks) -m found } !{ var(txn.checks.result) -m str unchanged }{% endset %}
         # Plugins see the engine's reply, or else the response. Without a result, the response fails.
@@ -98,12 +98,11 @@ spec:
         http-response send-spoe-group haptic-checks response if { var(txn.response_checks) -m found }
         http-response lua.review_response {{ is_changed }}
         http-response deny deny_status 500 {{ is_changed }}
-        {% with condition = "reviewed" %}{% include "_replaced-responses" ignore missing %}{% endwith %}
+        {% with condition = "reviewed" %}{% include "_replaced-responses" %}{% endwith %}
         {% endif %}
     _remote-backend:
       template: |
         {# Declares a backend for the operator's URLs, or for those that the CAs in one Secret verify. #}
-        {% from "_secrets" import find, read %}
         {% set name, verification = item %}
         {% set is_trusted = name is startingwith("haptic-direct") %}
         {% set rules %}{% include "_remote-rules" %}{% endset %}
@@ -116,7 +115,7 @@ spec:
         {% elif verification == "system" %}
           server remote 0.0.0.0 ssl sni var(txn.remote) verify required verifyhost invalid ca-file @system-ca
         {% else %}
-          {% set pem = result_of(read, result_of(find, "secrets", *(verification | split("/") | list)), "ca.crt") %}
+          {% set pem = translate("haptic_stored_text", {"sources": [["secrets"] + verification.split("/")], "key": "ca.crt"}) %}
           {# A new file name reloads HAProxy, which ends the connections that a removed CA has verified. #}
           {% set path = ca_file("remote_" ~ (pem | sha256)[:32] ~ ".pem", pem) %}
           server remote 0.0.0.0 ssl sni var(txn.remote) verify required verifyhost invalid ca-file {{ path }}
@@ -150,7 +149,7 @@ spec:
         acl haptic_http_port dst_port {{ port }}
         {% endfor %}
         http-request set-var(txn.own_host) int(1) if { req.hdr(host),host_only,lower,strcmp(txn.remote) eq 0 } !{ var(txn.remote),ipmask(32,128) -m found } !{ dst 127.0.0.1 ::1 } haptic_http_port
-        {% with port = "dst_port", name = "var(txn.remote)" %}{% include "_denied-destinations" ignore missing %}{% endwith %}
+        {% with port = "dst_port", name = "var(txn.remote)" %}{% include "_denied-destinations" %}{% endwith %}
         http-request del-header x-haptic-remote
     _remote-server:
       template: |
@@ -231,7 +230,7 @@ spec:
           # The hop for a request whose bytes are counted, or whose response waits for a plugin or an error page.
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
-          {% include "_inherited-compression" ignore missing %}
+          {% include "_inherited-compression" %}
           {{ enter_hop() }}
           {# A filter cannot send a complete response. The one behind the hop aborts the request, and these rules respond. #}
           http-request set-var(txn.failure) 'str("the request body is too large, or the backend failed")' unless {{ is_grpc() }}
@@ -305,7 +304,7 @@ spec:
           http-after-response set-header x-haptic-checks %[var(txn.checks.time_us)]|%[var(txn.checks.log)]|%[var(txn.checks.fields)]
           {% include "routed/99-metered" %}
           {% include "routed/99-more-hops" %}
-          {% include "routed/99-nearby" ignore missing %}
+          {% include "routed/99-nearby" %}
           use_backend %[var(txn.backend)]
           default_backend haptic-default
         {% endif %}

@@ -533,17 +533,10 @@ spec:
     _engine-stage:
       template: |
         {# The place of `_stage`. Stages without request rules between them share one call, which the last of them prints. #}
-        {% from "_engine-stages" import call_ends, ends_call, only_tests, stages %}
+        {% from "_engine-stages" import ends_call, stages, with_rules %}
         {% if _stage == "decision" or result_of(ends_call, stages | selectattr("0", "eq", _stage) | first) %}
-          {% set ends = result_of(call_ends) %}
-          {% set call = namespace(stages=[], earlier=[]) %}
-          {% for name in stages | map("first") | list + ["decision"] %}
-            {% if _stage not in call.stages %}
-              {% set call.stages = call.stages + [name] %}
-              {% if name in ends and name != _stage %}{% set call.earlier = call.earlier + [name] %}{% set call.stages = [] %}{% endif %}
-            {% endif %}
-          {% endfor %}
-          {% with _stages = call.stages, _earlier_ends = call.earlier, _shared_ends = ends if ends[1:] and result_of(only_tests) else [] %}
+          {% set call = translate("haptic_engine_call", {"last_stage": _stage, "stages": results_of(with_rules, stages)}) %}
+          {% with _stages = call.stages, _earlier_ends = call.earlier_ends, _shared_ends = call.shared_ends %}
             {% include "_engine-call" %}
           {% endwith %}
         {% endif %}
@@ -573,25 +566,9 @@ spec:
         {# Returns whether a call must end after a stage, because request rules follow. #}
         {% macro ends_call(stage) %}{{ returns(result_of(texts_after, stage) | map("directives", "http-request") | select | list | length > 0) }}{% endmacro %}
 
-        {# Returns the last stage of each call. #}
-        {% macro call_ends() %}
-          {% set ends = namespace(names=[]) %}
-          {% for stage in stages if result_of(ends_call, stage) %}{% set ends.names = ends.names + [stage[0]] %}{% endfor %}
-          {{ returns(ends.names + ["decision"]) }}
-        {% endmacro %}
-
-        {# Returns whether the rules between all stages leave the engine's input as it is, so that one call can run all stages. #}
-        {% macro only_tests() %}
-          {% set text %}
-            {% for texts in results_of(texts_after, stages) %}{% for part in texts %}
-        {{ part }}
-            {% endfor %}{% endfor %}
-          {% endset %}
-          {% set passive = "^(deny|return|reject|redirect|tarpit|silent-drop|auth|capture|set-log-level|set-var[(-].*|track-sc\\d+|sc-(inc|add|set)-.*)$" %}
-          {% set active = text | directives("http-request") | map(attribute=1) | map("regex_match", passive) | reject | list %}
-          {% set inputs = "txn\\.(scheme|listener|host|route|backend|path|request_id|hsts|sent_\\w+|filters|decision|edits)|req\\.(hop|moved|results)" %}
-          {% set words = text | directives(["http-request", "acl"]) | map("join", " ") | join(" ") %}
-          {{ returns(not active and not words | regex_match("lua\\.|set-var(-fmt)?\\(\\W*(" ~ inputs ~ ")\\b")) }}
+        {# Returns a stage with the lines that follow it, as `haptic_engine_call` reads them. #}
+        {% macro with_rules(stage) %}
+          {{ returns({"name": stage[0], "texts_after": result_of(texts_after, stage) | map("directives") | list}) }}
         {% endmacro %}
     _inherited-compression:
       template: |
@@ -620,10 +597,6 @@ spec:
         tcp-response content lua.haptic_send_502
         tcp-response content lua.haptic_end_response
         {% endif %}
-    _route-support:
-      template: |
-        {# What `declare_route` may use with this library. #}
-        filters
     _routing-hops:
       template: |
         {# Rules for requests that take a second hop inside HAProxy. docs/development/frontend.md describes the hops. #}
@@ -741,6 +714,7 @@ spec:
       template: |
         {% from "_reasons" import set_reason %}
         {% from "_routing-hops" import enter_hop, is_rpc, leave_hop, outlast_attempts, parameter, socket, wait_for_small_body %}
+        {# With `base` alone, no route has a policy. #}
         {% set has_policies = annotation_vocabularies is defined %}
         {% set retried = "var(txn.backend),map_str(" ~ map_file("retried-backends.map") ~ ")" %}
         {% if has_policies %}
@@ -749,7 +723,7 @@ spec:
           {{ bind("haptic-hops", address=socket("upgrade"), name="upgrade") }}
           {{ leave_hop() }}
           http-request set-uri %[pathq]
-          {% include "routed/99-nearby" ignore missing %}
+          {% include "routed/99-nearby" %}
           use_backend %[var(txn.backend)]
           default_backend haptic-default
         {% endif %}
@@ -845,8 +819,7 @@ spec:
         http-request reject if { stopping } { var(txn.filters),param(guard) -m found } !{ var(txn.backend) -m str haptic-default }
     defaults/00-small-buffers:
       template: |
-        {# Otherwise HAProxy copies the whole buffer of each request that it may retry. This is not in `base`, whose text is the same
-           for every version, so that a pod with an older HAProxy causes no reload in the others. #}
+        {# Otherwise HAProxy copies the whole buffer of each request that it may retry. #}
         {% if haproxy.at_least(3, 4) %}
         option use-small-buffers l7-retries
         {% endif %}

@@ -31,7 +31,7 @@ spec:
           {% set pods = translate("haptic_service_servers", {
               "namespace": namespace, "name": name, "port": port, "options": options or "", "drained": drained,
               "service": select_keys(found.spec or {}, ["type", "ports", "ipFamilies"]) if found else none,
-              "slices": resources.endpointslices.fetch(namespace, name), "haproxy": haproxy.version}) %}
+              "slices": resources.endpointslices.fetch(namespace, name)}) %}
           {% for pod in pods %}
             {{- server(pod.name, pod.address, pod.port, disabled=pod.is_disabled, merge="rename", options=pod.options) }}
           {%- endfor +%}

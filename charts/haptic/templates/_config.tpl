@@ -7,8 +7,14 @@
 {{- range concat $annotations (include "haptic.gatewayLibraries" . | fromYamlArray) | uniq -}}
 {{- $names = append (without $names .) . -}}
 {{- end -}}
+{{- /* `routing` loads `ingress`, whose watches need permissions. */ -}}
+{{- $referenced := list -}}
+{{- range .Values.config.libraryRefs -}}{{- $referenced = append $referenced .name -}}{{- end -}}
+{{- if and (has "routing" $names) (not (has "ingress" (concat $names $referenced))) -}}
+{{- $names = append $names "ingress" -}}
+{{- end -}}
 {{- if .Values.haproxy.tcpServices -}}
-{{- if not (has "ingress" $names) -}}
+{{- if not (has "ingress" .Values.libraries) -}}
 {{- fail "haproxy.tcpServices: TCP services need the library `ingress`; add it to libraries" -}}
 {{- end -}}
 {{- $names = append $names "tcp" | uniq -}}
@@ -56,7 +62,7 @@ namespaces whose Secrets the controller reads, so that a release that is limited
 {{- define "haptic.configMapWatch" -}}
 {{- $names := include "haptic.libraryNames" . | fromYamlArray -}}
 {{- $given := .Values.config.watchedResources | default dict -}}
-{{- if and (has "annotations" $names) (has "ssl" $names) (not (has "gateway" $names)) (not $given.configmaps) -}}
+{{- if and (has "ingress" $names) (has "ssl" $names) (not (has "gateway" $names)) (not $given.configmaps) -}}
 {{- $watch := dict "apiVersion" "v1" "resources" "configmaps" "store" "on-demand" -}}
 {{- with ($given.secrets).namespaces -}}{{- $_ := set $watch "namespaces" . -}}{{- end -}}
 {{- toYaml $watch -}}

@@ -19,6 +19,8 @@ spec:
     _default-access: {template: '{{ translate("haptic:_default-access", item) }}'}
     _default-checks: {template: '{{ translate("haptic:_default-checks", item) }}'}
     units/40-annotations: {template: '{{ translate("haptic:units/40-annotations", none) }}'}
+    _oauth-request: {template: '{{ translate("haptic:_oauth-request", item) }}'}
+    _oauth-proxies: {template: '{{ translate("haptic:_oauth-proxies", item) }}'}
     _annotations-reader: {template: '{{ translate("haptic:_annotations-reader", item) }}'}
     units/42-address-lists: {template: '{{ translate("haptic:units/42-address-lists", none) }}'}
     _address-list: {template: '{{ translate("haptic:_address-list", item) }}'}

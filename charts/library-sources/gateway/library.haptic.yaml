@@ -214,6 +214,8 @@ spec:
     _gateway-existing-service: {template: '{{ translate("haptic:_gateway-existing-service", item) }}'}
     frontends/80-gateway-classes: {template: '{{ translate("haptic:frontends/80-gateway-classes", none) }}'}
     gateway-class: {template: '{{ translate("haptic:gateway-class", item) }}'}
+    frontends/80-gateway-haptic-grants: {template: '{{ translate("haptic:frontends/80-gateway-haptic-grants", none) }}'}
+    _gateway-grant: {template: '{{ translate("haptic:_gateway-grant", item) }}'}
     frontends/80-gateway-tenants: {template: '{{ translate("haptic:frontends/80-gateway-tenants", none) }}'}
     _gateway-early-offer: {template: '{{ translate("haptic:_gateway-early-offer", item) }}'}
     _gateway-early-set: {template: '{{ translate("haptic:_gateway-early-set", item) }}'}

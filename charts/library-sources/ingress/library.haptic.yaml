@@ -165,6 +165,9 @@ spec:
     units/39-route-policies: {template: '{{ translate("haptic:units/39-route-policies", none) }}'}
     _route-policy-targets: {template: '{{ translate("haptic:_route-policy-targets", none) }}'}
     _route-policy: {template: '{{ on_failure(render="_route-policy-targets") }}{{ translate("haptic:_route-policy", item) }}'}
+    units/43-haptic-ingress-neighbours: {template: '{{ translate("haptic:units/43-haptic-ingress-neighbours", none) }}'}
+    _ingress-canary-host: {template: '{{ translate("haptic:_ingress-canary-host", item) }}'}
+    _ingress-neighbour: {template: '{{ translate("haptic:_ingress-neighbour", item) }}'}
     units/44-haptic-host-declarations: {template: '{{ translate("haptic:units/44-haptic-host-declarations", none) }}'}
     _ingress-host-declarations: {template: '{{ translate("haptic:_ingress-host-declarations", item) }}'}
     units/46-ingress-host-owners: {template: '{{ translate("haptic:units/46-ingress-host-owners", none) }}'}

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, fmt, path::PathBuf, process::ExitCode, time::Du
 
 use clap::{ArgGroup, Args};
 use haptic_command::{
-    exceptions,
+    VerifiedServer, exceptions,
     failure::{self, NegativeResult},
     ignored_class,
     input::{self, ConfigManifests},
@@ -15,7 +15,7 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Loaded, Prepared},
     output::{self, OutputOption},
 };
-use haptic_model::{CONFIG_PATH, Finding, FindingCode, MinorVersion};
+use haptic_model::{CONFIG_PATH, Finding, FindingCode, MinorVersion, translation};
 use haptic_pipeline::{
     config_check::{Cancellation, ConfigCheckers},
     execute::Output,
@@ -29,11 +29,6 @@ use crate::preflight::{
     installed::{Installation, Upgrade},
     live::{ClusterReader, Inventory, ResourceLine},
 };
-
-/// The setting that makes the bundled libraries report each server that the system's CAs verify.
-const PREFLIGHT_SETTING: &str = "_is_preflight";
-/// The reason of those reports.
-const VERIFIED_SERVER: &str = "VerifiedServer";
 
 /// Test a configuration against existing cluster objects before installing it.
 ///
@@ -117,7 +112,7 @@ impl PreflightOptions {
             .map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
         candidate.templates.write_access.installation.standalone = false;
         if let Some(settings) = candidate.templates.extra_context.as_object_mut() {
-            settings.insert(PREFLIGHT_SETTING.to_owned(), true.into());
+            settings.insert(VerifiedServer::SETTING.to_owned(), true.into());
         }
         missing_values::request(&mut candidate);
 
@@ -161,15 +156,16 @@ impl PreflightOptions {
             }
         };
 
+        let mut reports = Vec::new();
         let (size, findings) = if inventory.unreadable.is_empty() {
-            let (size, findings) = render(&mut prepared, binary.minor, &checkers);
+            let (size, findings) = render(&mut prepared, binary.minor, &checkers, &mut reports);
             (size, loaded.complete_findings(&prepared, findings))
         } else {
             (None, offline::merged(loaded.findings.clone(), inventory.unreadable))
         };
         let mut findings = offline::merged(findings, upgrade.findings(&inventory.installation));
-        let verified = take_verified_servers(&mut findings);
-        let missing_values = missing_values::take(&mut findings);
+        let verified = verified_servers(&reports);
+        let missing_values = missing_values::find(&reports);
         if missing_values.is_some() && inventory.installation.lacks_isolation() {
             let message =
                 "the upgrade would be rejected, because isolating the tenants would take requests from routes";
@@ -211,6 +207,7 @@ fn render(
     prepared: &mut Prepared,
     haproxy: MinorVersion,
     checkers: &ConfigCheckers,
+    reports: &mut Vec<translation::Report>,
 ) -> (Option<OutputSize>, Vec<Finding>) {
     let _progress = output::progress("rendering and checking the configuration");
     let mut memo = prepared.fetch_urls(haproxy, Some(checkers));
@@ -223,6 +220,7 @@ fn render(
     {
         Err(error) => (None, error.findings),
         Ok(output) => {
+            reports.clone_from(&output.rendered.reports);
             let size = OutputSize::measure(&output);
             let mut findings = output.findings_with_rejections();
             findings.extend(ignored_class::summaries(
@@ -235,13 +233,17 @@ fn render(
     }
 }
 
-fn take_verified_servers(findings: &mut Vec<Finding>) -> BTreeSet<String> {
-    let reports = findings.extract_if(.., |finding| finding.reason.as_deref() == Some(VERIFIED_SERVER));
-    let describe = |report: Finding| match report.object {
-        Some(object) => format!("{object}: {}", report.message),
-        None => report.message,
-    };
-    reports.map(describe).collect()
+fn verified_servers(reports: &[translation::Report]) -> BTreeSet<String> {
+    let servers = reports.iter().filter_map(|report| {
+        let VerifiedServer(server) = report.get()?;
+        Some(
+            report
+                .object
+                .as_ref()
+                .map_or_else(|| server.clone(), |object| format!("{object}: {server}")),
+        )
+    });
+    servers.collect()
 }
 
 // === impl Report ===

@@ -2,12 +2,14 @@
 //! CPU time and memory that this takes.
 //!
 //! - [`options`] turns the arguments into scenarios.
-//! - [`testbed`] starts a cluster, and [`workload`] creates and changes its routes.
+//! - [`testbed`] starts a cluster, and [`workload`] creates and changes its routes. [`listener_sets`] has the objects
+//!   of the largest scenario.
 //! - [`proxy`] installs haptic or Traefik, and [`probe`] observes it.
 //! - [`changes`] and [`creation`] measure one scenario, and [`results`] compares the scenarios.
 
 mod changes;
 mod creation;
+mod listener_sets;
 mod options;
 mod probe;
 mod proxy;
@@ -19,7 +21,10 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
-pub(crate) use self::options::USAGE;
+pub(crate) use self::{
+    listener_sets::{MANIFESTS_USAGE, write_manifests},
+    options::USAGE,
+};
 use self::{
     options::{Options, Scenario, Task},
     results::Results,

@@ -5,10 +5,11 @@
 //!
 //! - `requests`: the CPU time and latency of a request in haptic, its previous release, HAProxy, nginx and Traefik.
 //! - `kubernetes`: changes with the Helm chart in a real cluster. Requires root and HAPTIC_REGISTRY_TOOLS_DIR.
+//! - `listenerset-manifests DIRECTORY`: writes the objects of the scenario `listenersets` for `haptic render`.
 //! - `plugins [SECTION]`: plugin calls. HAPTIC_PLUGINS_DIR and HAPTIC_GUESTS_DIR contain the built plugins, and
 //!   HAPTIC_NATIVE_VALIDATORS is the built `tests/bench/native`.
 //!
-//! The first two list their arguments with `--help`.
+//! The first three list their arguments with `--help`.
 #![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod arguments;
@@ -50,6 +51,10 @@ fn main() -> Result<()> {
             stats::print_heading();
             runtime()?.block_on(kubernetes::measure(arguments))?;
         }
+        ["listenerset-manifests", "--help"] => println!("{}", kubernetes::MANIFESTS_USAGE),
+        ["listenerset-manifests", directory, arguments @ ..] => {
+            kubernetes::write_manifests(Path::new(directory), arguments)?;
+        }
         ["plugins", section @ ..] => {
             let subject = announce()?;
             stats::print_heading();
@@ -58,7 +63,7 @@ fn main() -> Result<()> {
         ["idle", modules, cache, haptic] => {
             plugins::idle::child(Path::new(modules), Path::new(cache), Path::new(haptic))?;
         }
-        _ => bail!("the first argument must be `requests`, `kubernetes` or `plugins`"),
+        _ => bail!("the first argument must be `requests`, `kubernetes`, `listenerset-manifests` or `plugins`"),
     }
     Ok(())
 }

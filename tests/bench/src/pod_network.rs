@@ -15,7 +15,6 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
     Connection, HttpResponse, Load, Target,
-    cluster::stack::HTTPS,
     tls::{self, Sni},
 };
 use rustix::{
@@ -67,6 +66,7 @@ pub(crate) enum Expected {
 #[derive(Clone)]
 struct Poller {
     address: SocketAddr,
+    https_port: u16,
     timer: PollTimer,
     connection: Arc<tokio::sync::Mutex<Option<Connection>>>,
 }
@@ -92,7 +92,7 @@ impl PodNetwork {
         })
     }
 
-    pub(crate) fn client(&self) -> Result<Client> {
+    pub(crate) fn client(&self, https_port: u16) -> Result<Client> {
         let runtime = self.handle();
         let timer = {
             let _guard = runtime.enter();
@@ -100,6 +100,7 @@ impl PodNetwork {
         };
         let poller = Poller {
             address: self.http,
+            https_port,
             timer,
             connection: Arc::default(),
         };
@@ -197,7 +198,7 @@ impl Poller {
         let response = match expected {
             Expected::AnyPod | Expected::Pod(_) => self.get(host).await?,
             Expected::Certificate(der) => {
-                let address = SocketAddr::new(self.address.ip(), HTTPS);
+                let address = SocketAddr::new(self.address.ip(), self.https_port);
                 let (response, leaf) = tls::get(address, Sni::Name(host), host).await?;
                 ensure!(leaf[..] == der[..], "the server presented another certificate");
                 response

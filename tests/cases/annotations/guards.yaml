@@ -223,6 +223,20 @@ cases:
       - {path: [/api%2Flogin, /api%2flogin/, "/api/login;a", /x%2F..%2Fapi/login], expect: 429}
       - {path: /api%2Fother, expect: {backend: other}}
 
+  - name: spellings-with-only-base-ssl-and-ingress
+    without: [routing, route-policies, route-access, route-rules, annotation-routes, annotations, ingress-nginx, haproxytech,
+      haproxy-ingress, nginx]
+    annotations: *listed
+    paths: [/api/login]
+    ingresses:
+      - {paths: [/api/closed], annotations: {basic-auth-secret: absent}}
+      - *open
+    findings: [UnresolvedReference absent, RouteClosed]
+    requests:
+      - {path: [/api/login, /api%2Flogin, /api/closed, /api%2Fclosed, /x/..%2Fapi/closed], expect: 403}
+      - {path: /api/login, source: 7, expect: {backend: app}}
+      - {path: /api%2Fother, expect: {backend: other}}
+
   - name: spellings-of-a-body-limit
     without: *native
     annotations: {max-body-size: 1k}

@@ -168,8 +168,8 @@ cases:
       - {path: /z, scheme: both, expect: {backend: other}}
 
   # Such a value fails the whole Ingress. Its paths must not fall through to the unprotected one.
-  - name: basic-keys-on-protected-routes
-    annotations_only: A policy skips such a field, so that the Ingress does not fail.
+  - name: backend-keys-on-protected-routes
+    annotations_only: A policy closes the routes, so that the Ingress does not fail.
     ingresses:
       - {paths: [/a], annotations: {allow-list: <net>.7, backend-protocol: heavy}}
       - {paths: [/b], annotations: {auth-url: *url, backend-server-name: a_b}}
@@ -179,7 +179,7 @@ cases:
       - {paths: [/f], annotations: {allow-list: <net>.7, tls-passthrough: true}}
       - {paths: [/g], annotations: {allow-list: <net>.7, request-header: "a\nb"}}
       - {paths: [/]}
-    findings: [RouteClosed, InvalidValue haptic.rs/backend-protocol, InvalidValue, UnsafeValue ingress-5, UnsafeValue ingress-7]
+    findings: [RouteClosed, InvalidValue haptic.rs/backend-protocol, InvalidValue, UnsafeValue ingress-5, InvalidValue haptic.rs/request-header]
     requests:
       - {path: [/a, /b, /c, /d, /e, /f, /g], scheme: both, expect: 403}
       - {path: /z}

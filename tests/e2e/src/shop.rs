@@ -33,8 +33,6 @@ pub const SLICES: &str = "standalone/endpointslices.yaml";
 
 /// The directory with a copy of each bundled library.
 const LIBRARIES: &str = "common/libraries";
-/// The configuration's reference to the library that the example's `admin` directory needs.
-const ANNOTATIONS: &str = "    - {name: annotations, bundled: true}\n";
 
 /// The name, last address octet and port of each backend. The example's manifests do not use `api-3`, `new-1` and
 /// `new-2`.
@@ -72,8 +70,6 @@ impl Shop {
         };
         let address = shop.network.address(1);
         shop.edit(CONFIG, "bind_address: 127.0.0.1", &format!("bind_address: {address}"))?;
-        // Most tests need no annotations, and load their configuration faster without that library.
-        shop.edit(CONFIG, ANNOTATIONS, "")?;
         shop.edit(SLICES, "127.0.0.", &shop.network.prefix())?;
         for (name, host) in [
             ("shop-tls", "shop.localhost"),
@@ -93,7 +89,6 @@ impl Shop {
     /// Opens the shop as `make run` serves it, with `/admin` behind a password.
     pub async fn open_with_admin() -> Result<Self> {
         let shop = Self::open().await?;
-        shop.edit(CONFIG, "  plugins:\n", &format!("{ANNOTATIONS}  plugins:\n"))?;
         copy(&example().join("admin"), &shop.manifests().join("common/admin"))?;
         Ok(shop)
     }

@@ -2,8 +2,8 @@
 
 #![no_main]
 
-use haptic_model::translation::{Aborted, Action, Block, Lookup, TranslationError, TranslationHost, Translator};
-use haptic_translator::BundledTranslator;
+use haptic_model::translation::TranslationError;
+use haptic_translator::run_in_world;
 use serde_json::{Value, json};
 
 const OPTIONS: [&str; 8] = [
@@ -16,12 +16,6 @@ const OPTIONS: [&str; 8] = [
     "affinity-cookie",
     "hsts",
 ];
-
-/// A unit that has one Gateway and every Service, and discards all declarations.
-struct Host<'a> {
-    item: &'a Value,
-    options: &'a Value,
-}
 
 libfuzzer_sys::fuzz_target!(|input: (u8, u64, [&str; 4])| {
     let (choice, number, [host, path, kind, text]) = input;
@@ -57,54 +51,20 @@ libfuzzer_sys::fuzz_target!(|input: (u8, u64, [&str; 4])| {
     );
 });
 
+/// Runs a function in a unit that has one Gateway and one Service.
 fn run(function: &str, item: &Value, options: &Value) {
-    let result = BundledTranslator.run(function, &item.to_string(), &mut Host { item, options });
-    if let Err(TranslationError::InvalidInput(message)) = result {
+    let listener = json!({
+        "name": "http", "id": "shop/main/http", "port": 80, "host": "", "mode": "http",
+        "kinds": ["HTTPRoute"], "namespaces": { "from": "All" }, "valid": true,
+    });
+    let world = json!({
+        "item": item,
+        "setting normalize_paths": true,
+        "object services shop web spec": { "ports": [{ "port": 80 }] },
+        "first ingress-options shop web": { "options": options, "guarded": true },
+        "first gateway-listeners Gateway shop main": { "gateway": "shop/main", "client": "", "listeners": [listener] },
+    });
+    if let Err(TranslationError::InvalidInput(message)) = run_in_world(function, item, &world) {
         panic!("the input of {function} has the wrong form: {message}");
-    }
-}
-
-impl TranslationHost for Host<'_> {
-    fn lookup(&mut self, lookup: &Lookup) -> Result<Value, Aborted> {
-        if lookup.kind == "item" {
-            return Ok(lookup.path.iter().fold(self.item, |value, field| &value[field]).clone());
-        }
-
-        Ok(match lookup.name.as_str() {
-            "annotation_vocabularies" => json!(["haptic", "ingress-nginx"]),
-            "normalize_paths" => json!(true),
-            "ingress-options" if lookup.path.is_empty() => json!({ "options": self.options }),
-            "ingress-options" => json!(true),
-            "gateway-listeners" if lookup.kind == "count" => json!(1),
-            "services" => json!({ "ports": [{ "port": 80 }] }),
-            "gateway-listeners" => {
-                let listener = json!({
-                    "name": "http", "id": "shop/main/http", "port": 80, "host": "", "mode": "http",
-                    "kinds": ["HTTPRoute"], "namespaces": { "from": "All" }, "valid": true,
-                });
-                json!({ "gateway": "shop/main", "client": "", "listeners": [listener] })
-            }
-            _ => Value::Null,
-        })
-    }
-
-    fn call(&mut self, _: &str, _: Value, _: Value) -> Result<(), Aborted> {
-        Ok(())
-    }
-
-    fn perform(&mut self, _: Action<'_>) -> Result<(), Aborted> {
-        Ok(())
-    }
-
-    fn spend(&mut self, _: u64) -> Result<(), Aborted> {
-        Ok(())
-    }
-
-    fn open(&mut self, _: Block) -> Result<(), Aborted> {
-        Ok(())
-    }
-
-    fn close(&mut self) -> Result<bool, Aborted> {
-        Ok(true)
     }
 }

@@ -43,7 +43,6 @@ fn row(option: OptionName, key: NativeKey) -> Vec<(&'static str, Value)> {
         min,
         max,
         access,
-        basic,
         reload,
     } = key;
     let mut fields = Vec::from_iter(name.map(|_| ("option", json!(option.as_str()))));
@@ -58,7 +57,7 @@ fn row(option: OptionName, key: NativeKey) -> Vec<(&'static str, Value)> {
     }
     fields.extend((min > 0).then(|| ("min", json!(min))));
     fields.extend(max.map(|max| ("max", json!(max))));
-    let flags = [("basic", basic), ("reload", reload), ("access", access)];
+    let flags = [("reload", reload), ("access", access)];
     fields.extend(
         flags
             .into_iter()

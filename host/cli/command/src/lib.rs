@@ -20,6 +20,8 @@ pub mod stop;
 
 use std::process::ExitCode;
 
+pub use haptic_translator::VerifiedServer;
+
 /// Exit codes, as documented in `--help`.
 pub mod exit {
     /// The command ran, with a negative result: a failing test, an invalid manifest, or a diff that cannot be computed.

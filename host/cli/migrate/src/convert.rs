@@ -23,8 +23,9 @@ use haptic_command::{
 use haptic_convert::{
     DeletionOrder, ExistingObject, Fidelity, InputIngress, ObjectName, Remarks, TargetInstallation, envoy,
 };
-use haptic_model::{Finding, FindingCode};
+use haptic_model::{Finding, FindingCode, ObjectRef};
 use haptic_store::RawObject;
+use haptic_translator::IngressOutline;
 use haptic_util::json::items;
 use serde_json::{Value, json};
 
@@ -169,13 +170,16 @@ impl ConvertOptions {
         for finding in before.findings.iter().chain(&more_findings) {
             findings.entry(finding.object.clone()).or_default().push(finding);
         }
-        let read = |ingress: &ParsedIngress| {
-            let own = findings
-                .get(&Some(ingress.object.reference()))
-                .map_or(&[][..], Vec::as_slice);
-            read_ingress(ingress, &selected, before, own)
-        };
-        let ingresses = served.iter().map(read).collect::<anyhow::Result<_>>()?;
+
+        let outlines = outlines(before);
+        let mut ingresses = Vec::new();
+        for ingress in served {
+            let reference = ingress.object.reference();
+            let outline = outlines.get(&reference).copied();
+            let own_findings = findings.get(&Some(reference)).map_or(&[][..], Vec::as_slice);
+            ingresses.push(read_ingress(ingress, &selected, outline, own_findings));
+        }
+
         let conversion = haptic_convert::convert(ingresses, installation, &mut simulation)?;
         document.unchecked.extend(unchecked::kinds(input));
         document
@@ -249,18 +253,21 @@ fn existing(object: &RawObject) -> ExistingObject {
     }
 }
 
+/// Returns the outline of each Ingress that the render has not skipped.
+fn outlines(render: &PreviewRender) -> BTreeMap<&ObjectRef, &IngressOutline> {
+    let reports = render.rendered.reports.iter();
+    reports
+        .filter_map(|report| Some((report.object.as_ref()?, report.get()?)))
+        .collect()
+}
+
 fn read_ingress(
     ingress: &ParsedIngress,
     selected: &BTreeSet<ObjectName>,
-    before: &PreviewRender,
+    outline: Option<&IngressOutline>,
     findings: &[&Finding],
-) -> anyhow::Result<InputIngress> {
+) -> InputIngress {
     let name = object_name(&ingress.object);
-    let file = before
-        .rendered
-        .files
-        .get(format!("general/outline_{}_{}", name.namespace, name.name).as_str());
-    let outline = file.map(|file| serde_json::from_slice(&file.content)).transpose()?;
     let mut remarks = Remarks::default();
     let mut is_unprotected = false;
     // The cause of a closed route can be a warning, such as that about a missing Secret.
@@ -276,15 +283,15 @@ fn read_ingress(
     }
     let mut hosts = ingress.hosts();
     hosts.extend(hosts.is_empty().then_some(""));
-    Ok(InputIngress {
+    InputIngress {
         is_selected: selected.contains(&name),
         name,
         is_namespace_implied: ingress.object.is_namespace_implied,
         metadata: ingress.object.value()["metadata"].take(),
         hosts: hosts.into_iter().map(str::to_owned).collect(),
         annotations: ingress.annotations.clone(),
-        outline,
+        outline: outline.map(|IngressOutline(outline)| outline.clone()),
         is_unprotected,
         remarks,
-    })
+    }
 }

@@ -181,7 +181,7 @@ impl PreviewRenderer {
         Ok(exceptions::values(&loaded.candidate, &violations))
     }
 
-    /// Also writes the outline of each Ingress into a file.
+    /// Also reports the outline of each Ingress.
     pub(crate) fn render_with_outlines(
         &mut self,
         context: &Value,
@@ -189,7 +189,7 @@ impl PreviewRenderer {
     ) -> anyhow::Result<PreviewRender> {
         let mut candidate = self.with_context(context).candidate().map_err(failed)?;
         // The setting is private, so a configuration cannot have it.
-        candidate.templates.extra_context["_ingress_outlines"] = true.into();
+        candidate.templates.extra_context[haptic_translator::IngressOutline::SETTING] = true.into();
         self.render_candidate(candidate, objects)
     }
 
@@ -250,7 +250,7 @@ impl PreviewRenderer {
                 )
                 .map_err(|error| failed(error.findings))?;
             let mut findings = offline::merged(output.findings, prepared.store.findings());
-            let missing_values = missing_values::take(&mut findings);
+            let missing_values = missing_values::find(&output.rendered.reports);
             if !self.placeholders.add_missing(&mut findings) {
                 return Ok(PreviewRender {
                     rendered: output.rendered,

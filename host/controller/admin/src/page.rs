@@ -201,7 +201,7 @@ async fn explain(State(state): State<PageState>, Query(parameters): Query<Parame
 }
 
 async fn config(State(state): State<PageState>) -> Response {
-    match spawn_blocking(move || state.overview.explain(|explainer, _| explainer.config())).await {
+    match spawn_blocking(move || state.overview.explain(|explainer| explainer.config())).await {
         Ok(Some(Some(text))) => ([(header::X_CONTENT_TYPE_OPTIONS, "nosniff")], text).into_response(),
         Ok(Some(None)) => (
             StatusCode::FORBIDDEN,

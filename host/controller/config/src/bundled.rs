@@ -35,11 +35,11 @@ macro_rules! libraries {
 
 /// The libraries in load order.
 pub static BUNDLED_LIBRARIES: [BundledLibrary; 18] = libraries! {
-    "base": "The main template, HTTP, routing and the access log",
+    "base": "The main template, HTTP and the access log",
     "ssl": "HTTPS, HTTP/3 and TLS passthrough",
-    "ingress": "Ingress objects and their basic annotations",
+    "ingress": "Ingress objects",
     "tcp": "Services on TCP ports",
-    "routing": "Route tables and filters",
+    "routing": "The request engine, route tables and filters",
     "route-policies": "The part of annotations with HAProxy's rules and Lua",
     "route-access": "The part of annotations that enforces access control",
     "route-rules": "The part of annotations for regex paths, rewrites and redirects",

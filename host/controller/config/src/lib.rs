@@ -258,7 +258,7 @@ impl ConfigObjects {
             return Err(findings);
         }
 
-        let dependencies = requirements::Dependencies::new(&config.spec, &listed);
+        let dependencies = requirements::Dependencies::new(raw, &config.spec, &listed);
         let libraries = dependencies.libraries(&listed)?;
         let required_plugins = dependencies.plugins(&libraries, &plugins);
 

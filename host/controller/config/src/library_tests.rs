@@ -63,7 +63,14 @@ fn every_library_of_the_chart_is_bundled() {
 fn requirements_load_once_and_before_their_library() {
     let parts = "ingress routing route-policies route-access route-rules annotation-routes annotations";
     for (listed, loaded) in [
-        ("base ingress", "base ingress".to_owned()),
+        ("base", "base routing".to_owned()),
+        ("base ssl metrics", "base ssl metrics routing".to_owned()),
+        ("base ingress", format!("base {parts}")),
+        ("service-servers", "service-servers".to_owned()),
+        (
+            "base routing",
+            "base routing ingress route-policies route-access route-rules annotation-routes annotations".to_owned(),
+        ),
         ("base annotations", format!("base {parts}")),
         (
             "base ingress-nginx haproxytech",
@@ -83,7 +90,8 @@ fn requirements_load_once_and_before_their_library() {
             .split(' ')
             .map(|name| LoadedLibrary::from_bundled(BundledLibrary::find(name).unwrap()))
             .collect();
-        let dependencies = Dependencies::new(&HAProxyTemplateConfigSpec::default(), &listed);
+        let config = raw(&manifest("HAProxyTemplateConfig", "test", json!({})));
+        let dependencies = Dependencies::new(&config, &HAProxyTemplateConfigSpec::default(), &listed);
         let libraries = dependencies.libraries(&listed).unwrap();
         let plugins = dependencies.plugins(&libraries, &[]);
         let objects = libraries
@@ -91,6 +99,37 @@ fn requirements_load_once_and_before_their_library() {
             .map(|library| &library.raw)
             .chain(plugins.iter().map(|plugin| &plugin.raw));
         assert_eq!(objects.map(|raw| &*raw.name).collect::<Vec<_>>().join(" "), loaded);
+    }
+}
+
+#[test]
+fn the_bundled_routing_always_has_the_native_options() {
+    for name in ["ingress", "routing", "gateway", "tcp"] {
+        let settings = load(name, &[], json!({})).unwrap().templates.extra_context;
+        assert!(settings["annotation_vocabularies"]["haptic"].is_object(), "{name}");
+    }
+}
+
+#[test]
+fn an_own_library_overrides_those_that_ingress_loads() {
+    let spec = json!({ "revision": "1", "extraContext": { "affinity_cookie_key": "mine" } });
+    let objects = [manifest("HAProxyTemplateLibrary", "mine", spec)];
+    for names in ["base ingress mine", "mine base ingress"] {
+        let settings = load(names, &objects, json!({})).unwrap().templates.extra_context;
+        assert_eq!(settings["affinity_cookie_key"], "mine", "{names}");
+    }
+}
+
+#[test]
+fn an_own_main_template_needs_the_engine_only_for_the_bundled_frontend() {
+    for (names, main, expected) in [
+        ("service-servers", "{{ hook('frontend') }}", false),
+        ("base", "{% from 'log-macros' import log_target %}", false),
+        ("base", "{{ hook('frontend') }}", true),
+    ] {
+        let spec = json!({ "haproxyConfig": { "template": main } });
+        let files = load(names, &[], spec).unwrap().templates.files;
+        assert_eq!(files.contains_key("request-engine.lua"), expected, "{names}: {main}");
     }
 }
 
@@ -185,10 +224,7 @@ fn lines_that_break_beside_an_spoe_filter_are_errors() {
         ),
     ] {
         assert!(error("annotations", &[], spec.clone()).contains(cause), "{cause}");
-        assert!(
-            load("ingress", &[], spec).is_ok(),
-            "{cause}: this library has no filter"
-        );
+        assert!(load("base", &[], spec).is_ok(), "{cause}: this library has no filter");
     }
 
     let mut in_a_backend = snippet(

@@ -7,21 +7,47 @@ use haptic_model::Finding;
 use haptic_store::{RawObject, config_error};
 use serde_json::json;
 
-use crate::{BundledLibrary, NamedPlugin, copies::LoadedLibrary};
+use crate::{
+    BundledLibrary, NamedPlugin,
+    copies::LoadedLibrary,
+    own_templates::{self, OwnTemplate},
+};
+
+/// The library that has the request engine.
+const ENGINE: &str = "routing";
+/// The libraries for routes and their options, in load order. They use each other's snippets, which `requires` cannot
+/// express, so each of them loads all others.
+const ROUTE_LIBRARIES: [&str; 7] = [
+    "ingress",
+    ENGINE,
+    "route-policies",
+    "route-access",
+    "route-rules",
+    "annotation-routes",
+    "annotations",
+];
+/// The hooks in which a bundled snippet calls the engine.
+const ENGINE_HOOKS: [&str; 4] = ["frontend", "frontends", "haptic-http", "routed"];
 
 /// The resolver for `spec.requires` and `spec.recommends`.
 pub(crate) struct Dependencies {
     /// Whether the configuration or a listed library has a main template. Its author then selects all optional parts.
     has_main_template: bool,
+    /// Whether a main template renders the HTTP frontend of `base`, if that library is loaded.
+    renders_frontend: bool,
 }
 
 // === impl Dependencies ===
 
 impl Dependencies {
-    pub(crate) fn new(config: &HAProxyTemplateConfigSpec, listed: &[LoadedLibrary]) -> Self {
-        let in_library = listed.iter().any(|library| library.spec.haproxy_config.is_some());
+    pub(crate) fn new(raw: &RawObject, config: &HAProxyTemplateConfigSpec, listed: &[LoadedLibrary]) -> Self {
+        let last_main = listed.iter().rfind(|library| library.spec.haproxy_config.is_some());
+        let has_own_main =
+            config.haproxy_config.is_some() || last_main.is_some_and(|library| library.original.is_none());
+
         Self {
-            has_main_template: in_library || config.haproxy_config.is_some(),
+            has_main_template: last_main.is_some() || config.haproxy_config.is_some(),
+            renders_frontend: !has_own_main || own_templates::list(listed, raw, config).iter().any(may_call_engine),
         }
     }
 
@@ -31,7 +57,36 @@ impl Dependencies {
         listed
             .iter()
             .try_for_each(|library| self.push(library.clone(), listed, &mut all))?;
+
+        // A user's library must come later, so that it overrides the added ones.
+        let first_own = all.iter().position(|library| !library.is_unedited());
+        let position = first_own.unwrap_or(all.len());
+        let implied = self.implied_libraries(&all);
+        all.splice(position..position, implied);
         Ok(all)
+    }
+
+    /// Returns the parts of the bundled routing that `loaded` lacks.
+    fn implied_libraries(&self, loaded: &[LoadedLibrary]) -> Vec<LoadedLibrary> {
+        if !is_loaded("base", loaded) {
+            return Vec::new();
+        }
+
+        // `base` alone gets no library with a watch, so it needs no permission and serves no Ingress.
+        let needed: &[&str] = if ROUTE_LIBRARIES.iter().any(|name| is_loaded(name, loaded)) {
+            &ROUTE_LIBRARIES
+        } else if self.renders_frontend {
+            &[ENGINE]
+        } else {
+            &[]
+        };
+
+        needed
+            .iter()
+            .filter(|name| !is_loaded(name, loaded))
+            .map(|name| BundledLibrary::find(name).expect("the library is bundled"))
+            .map(LoadedLibrary::from_bundled)
+            .collect()
     }
 
     /// Returns the built-in plugins that the libraries need and that are not listed.
@@ -84,6 +139,16 @@ impl Dependencies {
         all.push(library);
         Ok(())
     }
+}
+
+/// Returns whether a bundled library or its copy is loaded. A user's library of the same name does not count.
+fn is_loaded(name: &str, libraries: &[LoadedLibrary]) -> bool {
+    let mut originals = libraries.iter().filter_map(|library| library.original);
+    originals.any(|original| original.name == name)
+}
+
+fn may_call_engine(template: &OwnTemplate<'_>) -> bool {
+    template.usage.computes_hook || ENGINE_HOOKS.iter().any(|hook| template.usage.hooks.contains(hook))
 }
 
 fn missing(library: &RawObject, field: &str, name: &str) -> Finding {

@@ -163,6 +163,11 @@ impl ValidatedConfig {
                 &request.cancelled,
             )
             .map_err(|error| located(suggest_exceptions(error.findings)))?;
+        let takeover = test_handlers(candidate, &self.plugins, &strict_output, active);
+        if !takeover.errors.is_empty() && !was_active {
+            return Err(takeover.errors);
+        }
+
         let lost_objects = served::check(
             RenderView {
                 output: &strict_output,
@@ -171,13 +176,10 @@ impl ValidatedConfig {
             },
             active,
             request,
+            &takeover.failing_tenants,
         );
         if !lost_objects.is_empty() && !was_active {
             return Err(store.locate(located(suggest_exceptions(lost_objects))));
-        }
-        let broken_handlers = broken_handlers(candidate, &self.plugins, &strict_output, active);
-        if !broken_handlers.is_empty() && !was_active {
-            return Err(broken_handlers);
         }
         let compiled = CompiledConfig {
             name: candidate.name.clone(),
@@ -237,7 +239,7 @@ pub fn check_haproxy(
             "{}: its libraries need the request engine, but {reason}",
             candidate.name
         );
-        let hint = "use an HAProxy with Lua 5.4, or only the libraries base, ssl, ingress, tcp and metrics";
+        let hint = "use an HAProxy with Lua 5.4; `haptic docs binary#haproxy` shows where to get it";
         return Err(vec![Finding::error(FindingCode::ConfigInvalid, message).hint(hint)]);
     }
     Ok(())
@@ -274,12 +276,12 @@ fn suggest_exceptions(mut findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Returns the errors for request handlers that work in the active configuration and would fail in the candidate.
-fn broken_handlers(
+fn test_handlers(
     candidate: &Candidate,
     plugins: &PluginSet,
     strict_output: &Output,
     active: Option<&ActiveState>,
-) -> Vec<Finding> {
+) -> handlers::Takeover {
     let has_handlers = |active: &&ActiveState| {
         active
             .compiled
@@ -292,9 +294,9 @@ fn broken_handlers(
         active.filter(has_handlers).and_then(ActiveState::render),
     ) {
         (Some(checks), Some(active)) => {
-            handlers::broken_handlers(candidate, &*checks, &strict_output.rendered.files, &active.files)
+            handlers::test_takeover(candidate, &*checks, &strict_output.rendered.files, &active.files)
         }
-        _ => Vec::new(),
+        _ => handlers::Takeover::default(),
     }
 }
 

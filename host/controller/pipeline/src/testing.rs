@@ -167,6 +167,7 @@ pub fn rendered(text: &str) -> Rendered {
         failed_units: BTreeSet::new(),
         owners: None,
         modules: Arc::default(),
+        reports: Vec::new(),
     }
 }
 

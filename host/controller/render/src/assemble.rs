@@ -255,6 +255,7 @@ pub(crate) fn assemble(
             .filters
             .request_checks()
             .map_or_default(|checks| checks.modules()),
+        reports: crate::translate::reports(&memo.values),
     })
 }
 

@@ -30,6 +30,7 @@ pub(crate) struct OpenBackend {
     pub(crate) is_ordered: bool,
 }
 
+#[derive(Clone, PartialEq)]
 struct ProfileOptions {
     from: Option<String>,
     mode: ProxyMode,
@@ -38,6 +39,10 @@ struct ProfileOptions {
     balance: Option<String>,
     hash_type: Option<String>,
 }
+
+/// The last bodies that became a profile as a whole. Most backends repeat one of them.
+#[derive(Default)]
+pub(crate) struct RecentBodies(Vec<(ProfileOptions, String, Arc<ProfileSection>)>);
 
 /// `{% call backend(name, from=…, mode=…, balance="roundrobin", hash_type=…) %}body{% endcall %}`
 pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<Value, Error> {
@@ -66,10 +71,8 @@ pub(crate) fn declare_backend(
     open.servers.shrink_to_fit();
     let body = body?;
     with(|session| skip_rejected_servers(session, name, &mut open.servers))?;
-    let lines = body_lines(&body);
-    let hoistable = lines.iter().all(|line| is_hoistable(line));
-    let (profile_lines, own_lines): (&[&str], &[&str]) = if hoistable { (&lines, &[]) } else { (&[], &lines) };
-    let profile = profile_section(&options, profile_lines)?;
+    let (profile, own_lines) = split_body(&options, &body)?;
+    let own_lines = &own_lines[..];
     if !open.is_ordered {
         for finding in missing_pods::add_to_records(name, own_lines, &mut open.servers) {
             with(|session| session.report(finding))?;
@@ -88,7 +91,6 @@ pub(crate) fn declare_backend(
     };
     let text: Arc<str> = backend_text(&record)?.into();
     sink::config_lines(&text).map_err(Cause::unsafe_value)?;
-    sink::config_lines(&profile.text).map_err(Cause::unsafe_value)?;
     let digest = Digest::compute(text.as_bytes());
     try_with(|session| {
         let writer = session.names.current(state);
@@ -113,6 +115,23 @@ pub(crate) fn declare_backend(
             String::new()
         }))
     })
+}
+
+/// Returns the profile of a backend, and the lines that stay in its own section.
+fn split_body<'a>(options: &ProfileOptions, body: &'a str) -> Result<(Arc<ProfileSection>, Vec<&'a str>), Error> {
+    if let Some(profile) = with(|session| session.recent_bodies.find(options, body))? {
+        return Ok((profile, Vec::new()));
+    }
+
+    let lines = body_lines(body);
+    if !lines.iter().all(|line| is_hoistable(line)) {
+        return Ok((profile_section(options, &[])?, lines));
+    }
+
+    let profile = profile_section(options, &lines)?;
+    sink::config_lines(&profile.text).map_err(Cause::unsafe_value)?;
+    with(|session| session.recent_bodies.add(options, body, &profile))?;
+    Ok((profile, Vec::new()))
 }
 
 fn skip_rejected_servers(session: &mut Session, backend: &str, servers: &mut Vec<ServerRecord>) {
@@ -317,6 +336,23 @@ fn body_lines(body: &str) -> Vec<&str> {
         .map(str::trim_start)
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
         .collect()
+}
+
+// === impl RecentBodies ===
+
+impl RecentBodies {
+    const CAPACITY: usize = 16;
+
+    fn find(&self, options: &ProfileOptions, body: &str) -> Option<Arc<ProfileSection>> {
+        let (.., profile) = self.0.iter().find(|known| known.1 == body && known.0 == *options)?;
+        Some(Arc::clone(profile))
+    }
+
+    fn add(&mut self, options: &ProfileOptions, body: &str, profile: &Arc<ProfileSection>) {
+        self.0.truncate(Self::CAPACITY - 1);
+        self.0
+            .insert(0, (options.clone(), body.to_owned(), Arc::clone(profile)));
+    }
 }
 
 // === impl ProfileOptions ===

@@ -9,7 +9,9 @@ use std::{
     },
 };
 
-use haptic_model::{CONFIG_PATH, FileKind, FilePath, Finding, FindingCode, traits::TemplateFilters};
+use haptic_model::{
+    CONFIG_PATH, FileKind, FilePath, Finding, FindingCode, traits::TemplateFilters, translation::ParsedSettings,
+};
 use minijinja::{
     AutoEscape, Environment, Error, Output, State, UndefinedBehavior, Value, syntax::SyntaxConfig, value::ValueKind,
 };
@@ -53,6 +55,7 @@ pub(crate) struct Compiled {
     pub(crate) raw_text: RawText,
     pub(crate) unit_failure: UnitFailure,
     pub(crate) line_breaks: LineBreaks,
+    pub(crate) parsed_settings: Arc<ParsedSettings>,
 }
 
 /// A template that renders to an auxiliary file.
@@ -126,6 +129,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         id,
         env,
         sensitive,
+        parsed_settings: Arc::default(),
         main: CONFIG_PATH.to_owned(),
         constant_binds: ConstantBinds::from_names(&names),
         files,

@@ -268,12 +268,12 @@ fn file(name: &str, content: &str, kwargs: Kwargs) -> Result<Value, Error> {
     declare(&file)
 }
 
-fn fail(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
+pub(crate) fn fail(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let finding = finding(message, &kwargs, FindingCode::InvalidValue)?;
     Err(Cause::from_finding(Fault::Data, finding).into())
 }
 
-fn warn(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
+pub(crate) fn warn(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let severity = severity(&kwargs, Severity::Warning)?;
     let entry: Option<Value> = kwargs.get("while_entry")?;
     let finding = Finding {

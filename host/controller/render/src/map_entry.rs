@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, sync::Arc};
 
-use haptic_model::{BackendNames, FilePath};
+use haptic_model::{BackendNames, FilePath, translation::MapEntries};
 use minijinja::{Error, State, Value, value::Kwargs};
 
 use crate::{
@@ -76,37 +76,67 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
     kwargs.assert_all_used()?;
     let key = words(&key)?.concat();
     let value = words(&value)?.concat();
-    sink::map_key(&key).map_err(Cause::unsafe_value)?;
-    sink::map_value(&value).map_err(Cause::unsafe_value)?;
-    sink::map_line(&key, &value, sink::MAX_MAP_LINE).map_err(|error| Cause::unsafe_value(error).hint("shorten it"))?;
-    if let Some(separator) = join.filter(|separator| value.contains(*separator)) {
-        let message = format!("{} contains the separator {separator}", sink::quoted(&value));
+    let claim = MapClaim {
+        join,
+        order,
+        shadowed_by_guards,
+        condition,
+        overflow,
+        backends: backend_names(backends.iter().map(|name| strings::shared(name))),
+        guard,
+        yields,
+        ..MapClaim::plain(shared_path(map)?, key.into(), strings::shared(&value))
+    };
+    declare(state, claim)?;
+    Ok(safe(""))
+}
+
+/// Declares the translator's entries.
+pub(crate) fn declare_all(state: &State, keys: &[(&str, String)], entries: &MapEntries) -> Result<(), Error> {
+    let value = strings::shared(&entries.value);
+    let backends = backend_names(entries.backends.iter().map(|name| strings::shared(name)));
+    let overflow = entries.overflow.map(|overflow| {
+        Arc::new(Overflow {
+            prefix: overflow.prefix.to_owned(),
+            skipped: overflow.skipped.to_owned(),
+        })
+    });
+
+    for (map, key) in keys {
+        let claim = MapClaim {
+            join: entries.join,
+            order: entries.order.iter().copied().map(Part::Number).collect(),
+            shadowed_by_guards: entries.shadowed_by_guards,
+            condition: entries.condition.as_deref().map(strings::shared),
+            overflow: overflow.clone(),
+            backends: backends.clone(),
+            guard: entries.guard,
+            yields: entries.yields,
+            ..MapClaim::plain(shared_path(map)?, key.as_str().into(), Arc::clone(&value))
+        };
+        declare(state, claim)?;
+    }
+    Ok(())
+}
+
+fn declare(state: &State, claim: MapClaim) -> Result<(), Error> {
+    let MapClaim { key, value, .. } = &claim;
+    sink::map_key(key).map_err(Cause::unsafe_value)?;
+    sink::map_value(value).map_err(Cause::unsafe_value)?;
+    sink::map_line(key, value, sink::MAX_MAP_LINE).map_err(|error| Cause::unsafe_value(error).hint("shorten it"))?;
+    if let Some(separator) = claim.join.filter(|separator| value.contains(*separator)) {
+        let message = format!("{} contains the separator {separator}", sink::quoted(value));
         return Err(Cause::unsafe_value(message)
             .hint("encode the value, or join with another character")
             .into());
     }
-    let map = shared_path(map)?;
-    let backends = backend_names(backends.iter().map(|name| strings::shared(name)));
+
     try_with(|session| {
-        session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
+        session.check_quarantine(|quarantined| quarantined.entry(&claim.map, &claim.key, &claim.value))?;
         let writer = session.names.current(state);
-        let plain = MapClaim::plain(map, key.into(), strings::shared(&value));
-        let claim = MapClaim {
-            join,
-            order,
-            shadowed_by_guards,
-            condition,
-            overflow,
-            backends,
-            guard,
-            yields,
-            writer,
-            ..plain
-        };
-        session.records().map_entries.push(claim);
+        session.records().map_entries.push(MapClaim { writer, ..claim });
         Ok(())
-    })?;
-    Ok(safe(""))
+    })
 }
 
 /// Returns the path of a map. Thousands of claims keep the same few.

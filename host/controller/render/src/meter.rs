@@ -7,6 +7,9 @@ pub trait UnitMeter: Send + Sync {
     /// Returns whether the unit of this object may run. Otherwise the render fails.
     fn start(&self, object: Option<&ObjectRef>) -> bool;
 
+    /// Reports the fuel that a snippet of the running unit has consumed. A snippet that fails reports nothing.
+    fn record_fuel(&self, _object: Option<&ObjectRef>, _fuel: u64) {}
+
     /// Reports that the unit has run.
     fn finish(&self, _object: Option<&ObjectRef>) {}
 }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use haptic_model::{FindingCode, MinorVersion};
-use haptic_store::{Objects, Presence, Read, ReadError};
+use haptic_store::{Objects, Presence, Read, ReadError, Snapshot};
 use minijinja::{
     Error, ErrorKind, State, Value,
     value::{Enumerator, Kwargs, Object, ObjectExt as _, ObjectRepr, from_args},
@@ -41,6 +41,33 @@ pub(crate) fn unknown_method(method: &str) -> Error {
     Error::new(ErrorKind::UnknownMethod, format!("unknown method `{method}`: {known}"))
 }
 
+pub(crate) fn is_watched(resource: &str) -> bool {
+    with(|session| session.inputs.snapshot.arity(resource).is_some()).unwrap_or(false)
+}
+
+/// Returns the objects whose index starts with `keys`.
+pub(crate) fn fetch(resource: Arc<str>, keys: Box<[Arc<str>]>) -> Result<Vec<Arc<haptic_store::Object>>, Error> {
+    let objects = track(&resource, &keys)?.fetch(&resource, &keys);
+    objects.map_err(|error| system(&error))
+}
+
+pub(crate) fn get_single(
+    resource: Arc<str>,
+    keys: Box<[Arc<str>]>,
+) -> Result<Option<Arc<haptic_store::Object>>, Error> {
+    let object = track(&resource, &keys)?.get_single(&resource, &keys);
+    object.map_err(|error| system(&error))
+}
+
+/// Makes the running unit or snippet depend on the objects with these keys.
+fn track(resource: &Arc<str>, keys: &[Arc<str>]) -> Result<Arc<Snapshot>, Error> {
+    let read = Read::Fetch {
+        resource: Arc::clone(resource),
+        keys: keys.into(),
+    };
+    with(|session| session.read(read))
+}
+
 // === impl Resources ===
 
 impl Object for Resources {
@@ -50,8 +77,7 @@ impl Object for Resources {
 
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let name = strings::shared(key.as_str()?);
-        let known = with(|session| session.inputs.snapshot.arity(&name).is_some()).unwrap_or(false);
-        known.then(|| Value::from_object(Resource { name }))
+        is_watched(&name).then(|| Value::from_object(Resource { name }))
     }
 }
 
@@ -106,25 +132,17 @@ impl Object for Resource {
                     .map(|selection| Selected::value(selection.objects().clone()))
                     .map_err(|error| system(&error))
             }
-            "fetch" | "get_single" => {
+            "fetch" => {
                 let keys = keys(&resource, method, args)?;
-                let read = Read::Fetch {
-                    resource: Arc::clone(&resource),
-                    keys: keys.clone(),
-                };
-                let snapshot = with(|session| session.read(read))?;
-                if method == "fetch" {
-                    snapshot
-                        .fetch(&resource, &keys)
-                        .map(|objects| values(&objects))
-                        .map_err(|error| system(&error))
-                } else {
-                    let single = snapshot.get_single(&resource, &keys).map_err(|error| system(&error))?;
-                    if let Some(object) = &single {
-                        secret_texts::record_object(state, object);
-                    }
-                    Ok(single.map_or_else(|| Value::from(()), |object| object.as_value()))
+                Ok(values(&fetch(resource, keys)?))
+            }
+            "get_single" => {
+                let keys = keys(&resource, method, args)?;
+                let single = get_single(resource, keys)?;
+                if let Some(object) = &single {
+                    secret_texts::record_object(state, object);
                 }
+                Ok(single.map_or_else(|| Value::from(()), |object| object.as_value()))
             }
             _ => Err(unknown_method(method)),
         }

@@ -5,9 +5,12 @@
 use std::{ops::RangeInclusive, sync::Arc};
 
 use haptic_model::{FileKind, FileSet};
-use minijinja::{State, Value, value::Kwargs};
+use minijinja::State;
 
-use crate::{sink, values, values::Collections};
+use crate::{
+    sink,
+    values::{self, Collections, EmittedValue, Part},
+};
 
 const COLLECTION: &str = "@secret-texts";
 /// A shorter text would mask unrelated words, and a longer one fits into no line.
@@ -36,9 +39,9 @@ pub(crate) fn record(state: &State, text: &str) {
 
     let escaped = [sink::literal(text), sink::log_format(text)];
     for form in escaped.into_iter().flatten().chain([text.to_owned()]) {
-        let key = Kwargs::from_iter([("key", Value::from(form))]);
+        let key = Box::new([Part::Text(form.into())]);
         // No template can read this collection, so it is never sealed.
-        let _ = values::emit(COLLECTION.into(), key);
+        let _ = values::add(COLLECTION, key, EmittedValue::present());
     }
 }
 

@@ -5,15 +5,15 @@ use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 
 use haptic_model::{
     FileKind, FilePath, Finding, FindingCode, ObjectRef, SharedList,
-    traits::{FilterCall, FilterError, FilterSession, PluginFailureKind},
-    translation::Translator,
+    traits::{FilterCall, FilterError, FilterSession, PluginFailureKind, RequestChecks},
+    translation::{ParsedSettings, Translator},
 };
 use haptic_store::{Read, Snapshot, Stamp};
 use minijinja::{Error, Value};
 
 use crate::{
     Inputs, Memo, Quarantined, RawText, RenderError, UnitFailure,
-    blocks::OpenBackend,
+    blocks::{OpenBackend, RecentBodies},
     compile::{Compiled, FileSource, Names},
     decisions::Decision,
     failure::{self, Cause, Fault},
@@ -39,7 +39,10 @@ pub(crate) struct Session {
     pub(crate) units: SharedList<Arc<UnitOutput>>,
     filters: Box<dyn FilterSession>,
     pub(crate) translator: Option<Arc<dyn Translator>>,
+    pub(crate) parsed_settings: Arc<ParsedSettings>,
+    pub(crate) request_checks: Option<Arc<dyn RequestChecks>>,
     pub(crate) filter_cache: FilterCache,
+    pub(crate) recent_bodies: RecentBodies,
     /// The frame stack. The bottom frame is for the templates outside of units, and the top one for the running unit.
     pub(crate) frames: Vec<Frame>,
     /// The running snippets of hooks, the outermost first.
@@ -137,7 +140,10 @@ fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<Ses
         units: SharedList::new(),
         filters: compiled.filters.session(),
         translator: compiled.filters.translator(),
+        parsed_settings: Arc::clone(&compiled.parsed_settings),
+        request_checks: compiled.filters.request_checks(),
         filter_cache: FilterCache::default(),
+        recent_bodies: RecentBodies::default(),
         open_snippets: Vec::new(),
         frames: vec![Frame {
             records,

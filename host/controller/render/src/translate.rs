@@ -1,7 +1,6 @@
 //! `translate`, which lets the native translator or a pure filter read objects and make declarations.
 //! docs/haproxy/writing-a-library.md has the protocol for filters.
 
-mod actions;
 mod lookups;
 mod native;
 
@@ -14,6 +13,7 @@ use minijinja::{
 };
 use serde::Deserialize;
 
+pub(crate) use self::native::reports;
 use crate::{
     failure::Cause,
     fallback,

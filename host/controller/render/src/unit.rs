@@ -5,12 +5,12 @@ use std::sync::Arc;
 use haptic_model::{Digest, Finding, FindingCode, ObjectRef, Origin};
 use haptic_store::{Object, Read, Stamp};
 use minijinja::{
-    Error, State, Value,
+    Error, State, Template, Value,
     value::{Object as DynObject, ObjectRepr},
 };
 
 use crate::{
-    Quarantined, UnitFailure,
+    Quarantined, UnitFailure, UnitMeter,
     decisions::Decision,
     declare::Declared,
     failure::{self, Cause},
@@ -57,6 +57,7 @@ pub(crate) struct Unit {
 /// item.
 struct Attempts<'a> {
     input: &'a UnitInput,
+    meter: Option<&'a dyn UnitMeter>,
     values: ValueUse,
     reads: Vec<(Read, Stamp)>,
     decision: Option<Box<Decision>>,
@@ -99,6 +100,7 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
     }
     let mut attempts = Attempts {
         input,
+        meter: meter.as_deref(),
         values: ValueUse::default(),
         reads: Vec::new(),
         decision: None,
@@ -109,7 +111,7 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
         Err(excluded) if on_failure == UnitFailure::KeepLast => attempts.keep_last(state, *excluded)?,
         Err(excluded) => *excluded,
     };
-    if let Some(meter) = meter {
+    if let Some(meter) = &meter {
         meter.finish(input.object.as_ref());
     }
     let Attempts {
@@ -234,7 +236,7 @@ impl Attempts<'_> {
         let rendered = state
             .env()
             .get_template(snippet)
-            .and_then(|template| template.render(root));
+            .and_then(|template| self.render_metered(&template, root));
         let rendered = rendered.and_then(|text| match sink::config_lines(&text) {
             Ok(()) => Ok(text),
             Err(message) => Err(Cause::unsafe_value(message).into()),
@@ -254,6 +256,17 @@ impl Attempts<'_> {
             Err(error) if session::fails_render(&error) => Err(error),
             rendered => Ok((rendered, frame)),
         }
+    }
+
+    fn render_metered(&self, template: &Template, root: Value) -> Result<String, Error> {
+        let Some(meter) = self.meter else {
+            return template.render(root);
+        };
+
+        let rendered = template.render_captured(root)?;
+        let fuel = rendered.state().fuel_levels().map_or(0, |(consumed, _)| consumed);
+        meter.record_fuel(self.input.object.as_ref(), fuel);
+        Ok(rendered.output().to_owned())
     }
 
     /// Returns the output of an excluded unit, with what its `on_failure` snippet declares. If that fails too, the

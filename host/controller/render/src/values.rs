@@ -24,6 +24,7 @@ use minijinja::{
 
 pub(crate) use anywhere::emitted_anywhere;
 pub(crate) use collections::{AccessId, Collections, Emission};
+pub(crate) use data::EmittedValue;
 pub(crate) use key::{Key, Part, sort_key};
 pub(crate) use tracking::{SnippetValues, UnitValues, ValueRead, ValueUse};
 pub(crate) use views::{CollectedKeys, CollectedValues};
@@ -32,12 +33,12 @@ use crate::{
     failure::Cause,
     session::{safe, try_with},
 };
-use data::EmittedValue;
+use collection::Collection;
 use key::PrefixHash;
 use tracking::CollectionView;
 
 /// Adds a value to a collection.
-pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error> {
+pub(crate) fn emit(collection: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let key = if kwargs.has("key") {
         key::parts(&[kwargs.get("key")?])?
     } else {
@@ -49,12 +50,16 @@ pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error>
         Value::from(true)
     };
     kwargs.assert_all_used()?;
-    let data = EmittedValue::copy(&value)?;
+    add(collection, key, EmittedValue::copy(&value)?)?;
+    Ok(safe(""))
+}
+
+pub(crate) fn add(collection: &str, key: Box<[Part]>, data: EmittedValue) -> Result<(), Error> {
     try_with(|session| {
-        let id = session.memo.values.id(&collection);
+        let id = session.memo.values.id(collection);
         let tentative = session.in_unit() || session.frame().open_parts > 0;
         if session.memo.values.is_sealed(id) || session.frame().values.has_read(id) {
-            return Err(emitted_after_read(&collection));
+            return Err(emitted_after_read(collection));
         }
         let collection = Arc::clone(&session.memo.values.get(id).name);
         let frame = session.frame();
@@ -65,27 +70,51 @@ pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error>
             data,
         });
         Ok(())
-    })?;
-    Ok(safe(""))
+    })
 }
 
 /// Returns the values whose key starts with `prefix`.
-pub(crate) fn collected(collection: Arc<str>, prefix: Rest<Value>) -> Result<Value, Error> {
-    read(&collection, CollectionView::Values, &prefix)
+pub(crate) fn collected(collection: &str, prefix: Rest<Value>) -> Result<Value, Error> {
+    read_values(collection, key::parts(&prefix)?).map(Value::from_object)
 }
 
 /// Returns the distinct keys that start with `prefix`.
-pub(crate) fn collected_keys(collection: Arc<str>, prefix: Rest<Value>) -> Result<Value, Error> {
-    read(&collection, CollectionView::Keys, &prefix)
+pub(crate) fn collected_keys(collection: &str, prefix: Rest<Value>) -> Result<Value, Error> {
+    read_keys(collection, key::parts(&prefix)?).map(Value::from_object)
 }
 
 /// Returns one value of each unit that has a key which overlaps with a key from another namespace.
-pub(crate) fn contested(collection: Arc<str>) -> Result<Value, Error> {
-    read(&collection, CollectionView::Contested, &[])
+pub(crate) fn contested(name: &str) -> Result<Value, Error> {
+    read(
+        name,
+        CollectionView::Contested,
+        Box::default(),
+        |collection, prefix, read| {
+            let values = collection.contested();
+            Value::from_object(CollectedValues::new(values, prefix, collection.length(read)))
+        },
+    )
 }
 
-fn read(name: &Arc<str>, view: CollectionView, prefix: &[Value]) -> Result<Value, Error> {
-    let prefix = Key(key::parts(prefix)?);
+pub(crate) fn read_values(name: &str, prefix: Box<[Part]>) -> Result<CollectedValues, Error> {
+    read(name, CollectionView::Values, prefix, |collection, prefix, read| {
+        CollectedValues::new(collection.values.clone(), prefix, collection.length(read))
+    })
+}
+
+pub(crate) fn read_keys(name: &str, prefix: Box<[Part]>) -> Result<CollectedKeys, Error> {
+    read(name, CollectionView::Keys, prefix, |collection, prefix, read| {
+        CollectedKeys::new(collection, prefix, collection.length(read))
+    })
+}
+
+/// Seals a collection, and records that the running unit or snippet depends on the result of `select`.
+fn read<T>(
+    name: &str,
+    view: CollectionView,
+    prefix: Box<[Part]>,
+    select: impl FnOnce(&mut Collection, Key, &ValueRead) -> T,
+) -> Result<T, Error> {
     try_with(|session| {
         let id = session.memo.values.id(name);
         if session.frame().values.is_tentative(id) {
@@ -95,30 +124,17 @@ fn read(name: &Arc<str>, view: CollectionView, prefix: &[Value]) -> Result<Value
             .hint("read it in a later `render_each`, or after the `try_part`"));
         }
         session.open_for_reading(id)?;
+
         let collection = session.memo.values.get_mut(id);
         let read = ValueRead {
             collection: id,
             view,
-            prefix: PrefixHash::from_parts(&prefix.0),
+            prefix: PrefixHash::from_parts(&prefix),
         };
-        let value = match view {
-            CollectionView::Values => Value::from_object(CollectedValues::new(
-                collection.values.clone(),
-                prefix,
-                collection.length(&read),
-            )),
-            CollectionView::Keys => {
-                Value::from_object(CollectedKeys::new(collection, prefix, collection.length(&read)))
-            }
-            CollectionView::Contested => Value::from_object(CollectedValues::new(
-                collection.contested(),
-                prefix,
-                collection.length(&read),
-            )),
-        };
+        let result = select(collection, Key(prefix), &read);
         let version = collection.version(&read);
         session.frame().values.read(read, version);
-        Ok(value)
+        Ok(result)
     })
 }
 

@@ -2,9 +2,8 @@
 //! This module selects the table for each key, resolves conflicts between tables, and applies the defaults.
 //!
 //! Each value becomes a field of `Options` as soon as its key is read. Defaults, policies and canaries are combined on
-//! those fields. JSON is only the form in which options pass between units.
+//! those fields.
 
-pub(crate) mod basic;
 mod check_forms;
 mod claims;
 pub(crate) mod defaults;
@@ -19,29 +18,30 @@ pub(crate) mod invalid;
 mod list_source;
 pub(crate) mod modsecurity;
 mod nginx_snippets;
-mod pending;
+pub(crate) mod oauth;
+pub(crate) mod plain;
 pub(crate) mod precedence;
 mod reader;
 pub(crate) mod restricting;
 pub(crate) mod spellings;
 mod table;
+#[cfg(test)]
+mod tests;
 pub(crate) mod unenforced;
 pub(crate) mod unhandled;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use crate::translation::{Detail, Finding, Reason, Translation, annotation_field};
 use route_options::OptionGroup;
 use serde::Deserialize;
 use serde_json::Value;
 
-pub(crate) use self::forms::lifetimes;
 pub use self::table::Table;
-use self::{
-    pending::{LookupResults, PendingLookups},
-    reader::TableReader,
-    table::Annotation,
+pub(crate) use self::{
+    forms::lifetimes,
+    table::{Vocabularies, vocabularies},
 };
+use self::{plain::PlainOptions, reader::TableReader, table::Annotation};
 use crate::{
     alternatives::{Notation, tokens},
     checks::{self, CheckFamily},
@@ -50,20 +50,27 @@ use crate::{
         CertificateMode, HttpsRedirect, OptionMap, Options, Role, Satisfy, extend_list, is_cumulative, is_on,
         option_role, restricts_access,
     },
+    translation::{
+        Detail, Finding, Reason, Result, Setting, Translation, annotation_field,
+        settings::{
+            DEFAULT_ANNOTATIONS, HSTS, HTTPS_REDIRECT, TLS_PASSTHROUGH, UNENFORCED_ACCESS_CONTROL, UnenforcedAccess,
+        },
+    },
 };
+
+const MAX_HEADER_BYTES: Setting<u64> = Setting::new("max_header_bytes");
+/// A number of milliseconds, or a text with a unit.
+const SERVER_TIMEOUT: Setting<Value> = Setting::new("server_timeout");
 
 pub(crate) struct AnnotationInput {
     pub(crate) annotations: OptionMap,
-    /// The tables. Each needs only the keys that occur in `annotations`.
-    pub(crate) tables: Vec<Table>,
+    pub(crate) tables: Arc<Vocabularies>,
     pub(crate) origin: Origin,
     pub(crate) namespace: String,
     pub(crate) spec: Spec,
     /// The options of the setting `default_annotations`.
     pub(crate) defaults: Options,
     pub(crate) settings: AnnotationSettings,
-    /// The results of the [`PendingLookups`] lookups, in the second pass.
-    resolved: LookupResults,
 }
 
 #[derive(PartialEq)]
@@ -82,7 +89,7 @@ pub(crate) enum Origin {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AnnotationSettings {
-    unenforced_access_control: String,
+    unenforced_access_control: UnenforcedAccess,
     max_header_bytes: u64,
     https_redirect: bool,
     hsts: String,
@@ -100,15 +107,18 @@ pub(crate) struct ParsedAnnotations {
 
 #[derive(Default)]
 pub(crate) struct OptionSummary {
-    /// The options with all defaults. `None` if the library `ingress` reads all the annotations itself.
+    /// The options with all defaults. `None` if the Ingress has only plain options.
     pub(crate) options: Option<Options>,
     /// The options without defaults.
     pub(crate) own: Options,
+    pub(crate) plain: PlainOptions,
+    /// The invalid value that fails the Ingress. The stage that declares its routes reports it.
+    pub(crate) failure: Option<Finding>,
     /// Whether an option restricts access.
     pub(crate) protected: bool,
     /// Whether a restriction cannot be enforced.
     pub(crate) closed: bool,
-    /// The keys that the library `ingress` must not report as unknown.
+    /// The keys that must not be reported as unknown.
     pub(crate) handled: Vec<String>,
     /// The options that a canary's main Ingress must have too.
     pub(crate) protection: Options,
@@ -122,55 +132,71 @@ struct ParseProgress {
     parsed: ParsedAnnotations,
     accepted: Vec<String>,
     ignored: Vec<String>,
-    pending: PendingLookups,
-    /// Whether a key needs more than the library `ingress`.
+    /// The variables that the nginx snippets define.
+    variables: Vec<String>,
+    /// Whether an option is not a plain one.
     is_extended: bool,
 }
 
+/// Returns whether even an Ingress without annotations has options: those of a controller's library, or the defaults.
+pub(crate) fn has_options_for_all(translation: &mut Translation) -> Result<bool> {
+    Ok(vocabularies(translation)?.len() > 1 || !DEFAULT_ANNOTATIONS.get(translation)?.is_empty())
+}
+
 /// Reads the annotations, and reports their findings.
-pub(crate) fn read(
-    translation: &mut Translation,
-    input: &mut AnnotationInput,
-) -> crate::translation::Result<ParsedAnnotations> {
-    input.tables.sort_by_key(Table::rank);
-    input.resolved = LookupResults::default();
-    let (mut parsed, pending) = read_tables(input)?;
-    if pending != PendingLookups::default() {
-        input.resolved = pending.resolve(translation, input)?;
-        parsed = read_tables(input)?.0;
+pub(crate) fn read(translation: &mut Translation, input: &AnnotationInput) -> Result<ParsedAnnotations> {
+    let parsed = read_tables(translation, input)?;
+    for finding in &parsed.findings {
+        translation.warn(finding);
     }
-    parsed.findings.iter().for_each(|finding| translation.warn(finding));
     Ok(parsed)
 }
 
-fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLookups), String> {
-    let mut progress = ParseProgress::default();
-    let (annotations, shadowed) = table::candidates(&input.annotations, &input.tables);
-    let shadowed: Vec<String> = shadowed.into_keys().collect();
-    progress.parsed.summary.handled.clone_from(&shadowed);
-    progress.ignored = shadowed;
-    let fallback = table::fallback_rank(&annotations, &input.tables);
-    let mut controller = input.tables.iter().find(|table| !table.is_native());
+fn read_tables(translation: &mut Translation, input: &AnnotationInput) -> Result<ParsedAnnotations> {
+    let tables = input.tables_by_rank();
+    let (annotations, shadowed) = table::candidates(&input.annotations, &tables);
+    let fallback = table::fallback_rank(&annotations, &tables);
+
     // The lowest rank comes last, so that its options win.
-    for table in input.tables.iter().rev() {
-        let own: Vec<&Annotation<'_>> = annotations
+    let mut assigned: Vec<(&Table, Vec<&Annotation<'_>>)> = Vec::new();
+    for table in tables.iter().rev() {
+        let own = annotations
             .iter()
-            .filter(|annotation| table.reads(annotation.prefix, fallback))
-            .collect();
-        if let Some(options) = TableReader::new(input, table, &mut progress).read(&own)? {
-            progress.parsed.combine(options, table, &input.origin);
-            controller = if table.is_native() { controller } else { Some(table) };
-        }
+            .filter(|annotation| table.reads(annotation.prefix, fallback));
+        assigned.push((table, own.collect()));
     }
+
+    let mut progress = ParseProgress {
+        ignored: shadowed.into_keys().collect(),
+        variables: nginx_snippets::defined_variables(translation, &assigned)?,
+        ..ParseProgress::default()
+    };
+    progress.parsed.summary.handled.clone_from(&progress.ignored);
+
+    let mut controller = tables.iter().copied().find(|table| !table.is_native());
+    for (table, own) in assigned.into_iter().filter(|(_, own)| !own.is_empty()) {
+        let Some(options) = TableReader::new(translation, input, table, &mut progress).read(&own)? else {
+            continue;
+        };
+
+        if table.is_native() {
+            progress.parsed.summary.plain = PlainOptions::from_native(&options, &input.annotations);
+        } else {
+            controller = Some(table);
+        }
+        progress.parsed.combine(options, table, &input.origin);
+    }
+
     let ParseProgress {
         mut parsed,
         accepted,
         mut ignored,
-        pending,
         is_extended,
+        ..
     } = progress;
     parsed.check_completeness(input);
     parsed.check_alternatives(input);
+
     ignored.sort_by_key(|key| key.to_ascii_lowercase());
     for keys in ignored.chunks(12).filter(|_| input.origin == Origin::Ingress) {
         let message = format!("annotations without effect: {}", keys.join(", "));
@@ -178,6 +204,7 @@ fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLoo
         let finding = Finding::warning(Reason::IgnoredAnnotation, message, hint).with_detail(Detail::IgnoredKeys);
         parsed.findings.push(finding.at_annotation(&keys[0]));
     }
+
     if matches!(input.origin, Origin::Defaults | Origin::Policy) {
         parsed.rejected = input
             .annotations
@@ -187,9 +214,10 @@ fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLoo
             .collect();
     } else if controller.is_some() || !input.defaults.is_empty() || is_extended {
         parsed.summary.apply_defaults(input, controller, &mut parsed.findings)?;
+        parsed.summary.plain.add_defaults(&input.defaults);
         parsed.check_cors(input);
     }
-    Ok((parsed, pending))
+    Ok(parsed)
 }
 
 // === impl AnnotationInput ===
@@ -197,23 +225,27 @@ fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLoo
 impl AnnotationInput {
     pub(crate) fn new(
         annotations: OptionMap,
-        tables: Vec<Table>,
+        tables: Arc<Vocabularies>,
         namespace: &str,
         settings: AnnotationSettings,
     ) -> Self {
-        let spec = Spec::default();
-        let defaults = Options::default();
-        let resolved = LookupResults::default();
         Self {
             annotations,
             tables,
             origin: Origin::Ingress,
             namespace: namespace.to_owned(),
-            spec,
-            defaults,
+            spec: Spec::default(),
+            defaults: Options::default(),
             settings,
-            resolved,
         }
+    }
+
+    /// Returns the tables that may read the keys. A RoutePolicy has only native ones.
+    fn tables_by_rank(&self) -> Vec<&Table> {
+        let mut tables: Vec<_> = self.tables.values().collect();
+        tables.retain(|table| table.is_native() || self.origin != Origin::Policy);
+        tables.sort_by_key(|table| table.rank());
+        tables
     }
 
     /// Returns the path of the field that has a key. The keys of a Service and of the defaults are in other objects.
@@ -316,7 +348,7 @@ impl OptionSummary {
         input: &AnnotationInput,
         controller: Option<&Table>,
         findings: &mut Vec<Finding>,
-    ) -> Result<(), String> {
+    ) -> Result<()> {
         let mut options = Options::default();
         controller.map_or(Ok(()), |table| options.set_all(&table.defaults))?;
         if input.settings.https_redirect {
@@ -379,14 +411,14 @@ impl OptionSummary {
 // === impl AnnotationSettings ===
 
 impl AnnotationSettings {
-    pub(crate) fn read(translation: &mut Translation) -> crate::translation::Result<Self> {
+    pub(crate) fn read(translation: &mut Translation) -> Result<Self> {
         Ok(Self {
-            unenforced_access_control: translation.setting("unenforced_access_control")?,
-            max_header_bytes: translation.setting("max_header_bytes")?,
-            https_redirect: translation.setting("https_redirect")?,
-            hsts: translation.setting("hsts")?,
-            server_timeout: translation.setting("server_timeout")?,
-            tls_passthrough: translation.setting("tls_passthrough")?,
+            unenforced_access_control: UNENFORCED_ACCESS_CONTROL.value(translation)?,
+            max_header_bytes: MAX_HEADER_BYTES.value(translation)?,
+            https_redirect: HTTPS_REDIRECT.value(translation)?,
+            hsts: HSTS.value(translation)?,
+            server_timeout: SERVER_TIMEOUT.value(translation)?,
+            tls_passthrough: TLS_PASSTHROUGH.value(translation)?,
         })
     }
 }

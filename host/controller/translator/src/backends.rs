@@ -3,6 +3,7 @@
 pub(crate) mod declaration;
 mod endpoints;
 mod external_names;
+mod nearby;
 mod protocol;
 pub(crate) mod rules;
 pub(crate) mod service_servers;
@@ -10,22 +11,23 @@ pub(crate) mod service_servers;
 use std::collections::BTreeMap;
 
 use crate::translation::{Collection, Detail, Finding, Reason, Result, Stop, Translation, parse, to_text};
+use haptic_model::MinorVersion;
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::{
-    endpoints::{NearbyCopy, Server, Slice},
-    rules::{BackendRules, HaproxyVersion},
+    endpoints::{NearbyCopy, Server},
+    rules::BackendRules,
 };
 use crate::{
-    annotations::basic::DEFAULT_BALANCE,
     ingress::backend::{
         HASHED,
         resilience::{self, Resilience},
     },
     is_default,
     options::{BackendProtocol, OptionMap, Options},
+    services::{EndpointSlice, PortReference, ServicePort, ServiceSpec},
 };
 
 /// The set of the rendered backends of Gateway API routes, by name.
@@ -33,6 +35,8 @@ pub(crate) const RENDERED_BACKENDS: Collection<(String,), bool> = Collection::ne
 
 /// The outage of each such backend that has no usable server, by name.
 pub(crate) const OUTAGES: Collection<(String,), Outage> = Collection::new("_gateway-backend-problems");
+
+pub(crate) const DEFAULT_BALANCE: &str = "roundrobin";
 
 /// Kubernetes allows longer names than HAProxy's runtime API does.
 const MAX_NAME: usize = 250;
@@ -44,8 +48,7 @@ pub(crate) struct Backend {
     pub(crate) name: String,
     pub(crate) namespace: String,
     pub(crate) service: String,
-    /// The name or the number of the port.
-    pub(crate) port: Value,
+    pub(crate) port: PortReference,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) kind: BackendKind,
     #[serde(skip_serializing_if = "is_default")]
@@ -103,40 +106,16 @@ pub(crate) struct GatewayUse {
     pub(crate) has_tls_policies: bool,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(Deserialize))]
 pub(crate) struct BackendInput {
     backend: Backend,
     service: Option<ServiceSpec>,
-    topology_mode: Value,
-    slices: Vec<Slice>,
+    topology_mode: Option<String>,
+    slices: Vec<EndpointSlice>,
     /// The operator's further rules.
     own_rules: String,
-    haproxy: HaproxyVersion,
+    haproxy: MinorVersion,
     use_app_protocol: bool,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct ServiceSpec {
-    #[serde(rename = "type")]
-    kind: Value,
-    ports: Option<Vec<ServicePort>>,
-    #[serde(rename = "clusterIP")]
-    cluster_ip: Option<String>,
-    external_name: Option<String>,
-    ip_families: Value,
-    traffic_distribution: Option<String>,
-}
-
-#[derive(Clone, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct ServicePort {
-    name: Value,
-    port: Value,
-    target_port: Value,
-    protocol: Value,
-    app_protocol: Option<String>,
 }
 
 /// The content of a backend.
@@ -170,14 +149,14 @@ struct Profile {
 #[derive(Serialize)]
 struct ExternalName {
     host: String,
-    port: Value,
+    port: i64,
     is_address: bool,
     /// Whether it may lead to a private address.
     is_trusted: bool,
 }
 
 /// Why a backend has no usable server: the reason and the message of a condition.
-#[derive(Serialize)]
+#[derive(Clone, PartialEq, Serialize)]
 pub(crate) struct Outage(&'static str, String);
 
 pub(crate) fn resolve(translation: &mut Translation, input: &mut BackendInput) -> Result<ResolvedBackend> {
@@ -186,7 +165,7 @@ pub(crate) fn resolve(translation: &mut Translation, input: &mut BackendInput) -
     let is_ipv6_first = input
         .service
         .as_ref()
-        .is_some_and(|service| service.ip_families[0] == "IPv6");
+        .is_some_and(|service| service.ip_families.first().is_some_and(|family| family == "IPv6"));
     endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
     let backend = &input.backend;
     let rules = BackendRules::for_backend(backend, input.haproxy);
@@ -307,9 +286,9 @@ impl BackendInput {
             Ok(keywords) => resolved.keywords = backend.keywords.clone().into_iter().chain(keywords).collect(),
             Err(outage) => return Ok(Some(outage)),
         }
-        let only_server = |address: &str| vec![Server::new(&backend.service, address, &port.port)];
+        let only_server = |address: &str| vec![Server::new(&backend.service, address, port.port)];
         if let Some(host) = external {
-            let host = external_names::complete(translation, backend, service, host);
+            let host = external_names::complete(translation, backend, service, host)?;
             if let Some(outage) = external_names::check(translation, backend, &host)? {
                 return Ok(Some(outage));
             }
@@ -325,12 +304,8 @@ impl BackendInput {
                 is_address,
                 is_trusted,
             });
-        } else if let Some(address) = service
-            .cluster_ip
-            .as_deref()
-            .filter(|address| backend.is_upstream && !["", "None"].contains(address))
-        {
-            resolved.servers = only_server(address);
+        } else if backend.is_upstream && !["", "None"].contains(&service.cluster_ip.as_str()) {
+            resolved.servers = only_server(&service.cluster_ip);
         } else {
             return self.add_endpoints(translation, service, &port.name, resolved);
         }
@@ -352,22 +327,24 @@ impl BackendInput {
                 .unresolved("does not exist", hint)
                 .with_detail(Detail::NotFound));
         };
-        let ports = || {
-            service.ports.iter().flatten().filter(|service_port| {
-                !wanted.is_null() && service_port.protocol != "UDP" && service_port.protocol != "SCTP"
-            })
-        };
-        let named = ports().find(|port| wanted == if wanted.is_string() { &port.name } else { &port.port });
-        let found = named.or_else(|| ports().find(|port| *by_target_port && port.target_port == *wanted));
+        let named = service.tcp_ports().find(|port| port.is(wanted));
+        let may_be_target = *by_target_port && *wanted != PortReference::Missing;
+        let found = named.or_else(|| {
+            service
+                .tcp_ports()
+                .find(|port| may_be_target && port.target_port == *wanted)
+        });
         let mut port = found.cloned().unwrap_or_default();
-        let is_external = service.kind == "ExternalName";
-        if is_external && found.is_none() && !wanted.is_string() {
-            port.port = wanted.clone();
-        } else if is_external && *by_target_port && port.target_port.is_i64() {
-            port.port = port.target_port.take();
+
+        let is_external = service.is_external();
+        match (wanted, &port.target_port) {
+            (PortReference::Number(number), _) if is_external && found.is_none() => port.port = *number,
+            (_, PortReference::Number(number)) if is_external && *by_target_port => port.port = *number,
+            _ => {}
         }
-        if port.port.is_null() || port.port == 0 {
-            let wanted = to_text(wanted);
+
+        if port.port == 0 {
+            let wanted = wanted.to_string();
             let hint = "use a port of the Service; until then clients get 503";
             let finding = self.backend.unresolved(&format!("has no port {wanted} for TCP"), hint);
             Err(finding.with_port(&wanted).with_detail(Detail::PortNotFound))
@@ -379,14 +356,5 @@ impl BackendInput {
         } else {
             Ok((service, port))
         }
-    }
-}
-
-// === impl ServiceSpec ===
-
-impl ServiceSpec {
-    fn external_host(&self) -> Option<String> {
-        let name = self.external_name.as_deref().unwrap_or_default();
-        (self.kind == "ExternalName").then(|| name.strip_suffix('.').unwrap_or(name).to_lowercase())
     }
 }

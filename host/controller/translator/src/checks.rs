@@ -2,16 +2,16 @@
 //!
 //! The checks of an object are declared once, from its own options. They never merge with those of another object.
 //!
-//! The declaring unit is `_route-policy`, `ingress`, or `_default-checks` for the defaults. The translator requests the
-//! lookup `check`, for which `_request-checks` reads the Secrets. Routes get only the result.
+//! The declaring unit is `_route-policy`, `ingress`, or `_default-checks` for the defaults. Routes get only the result.
 
+pub(crate) mod declaration;
 mod firewall;
 pub(crate) mod ingress;
 pub(crate) mod limitations;
 pub(crate) mod open_issuers;
 mod settings;
 
-use crate::translation::{Collection, Detail, Finding, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Detail, Finding, Reason, Resource, Result, Translation};
 use route_model::Check;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -50,7 +50,7 @@ pub(crate) enum CheckStage {
 }
 
 /// A check, and what its routes need to know of its settings.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DeclaredCheck {
     pub(crate) check: Check,
     pub(crate) stage: CheckStage,
@@ -63,7 +63,7 @@ pub(crate) struct DeclaredCheck {
     pub(crate) services: Vec<Dependency>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LimitFacts {
     /// The header that a shared rate limit counts by.
     header: Option<String>,
@@ -90,25 +90,28 @@ fn used_secrets(
         return Ok(own.iter().map(|secret| (secret.option, secret.name.clone())).collect());
     };
 
-    let granted: Vec<String> = translation.get(Query::new("granted-secrets", plugin, json!([])))?;
+    let granted = translation.host.granted_secrets(plugin)?;
     Ok(granted.into_iter().map(|name| ("plugins", name)).collect())
 }
 
 /// Reports a check that cannot be enforced, at the option of its first missing Secret.
-fn report_failure(translation: &mut Translation, tenant: &str, secrets: &[(&str, String)], message: String) {
+fn report_failure(
+    translation: &mut Translation,
+    tenant: &str,
+    secrets: &[(&str, String)],
+    message: String,
+) -> Result<()> {
     let finding = Finding::warning(Reason::UnresolvedReference, message, "");
     for (option, reference) in secrets {
         let (namespace, name) = reference.split_once('/').unwrap_or((tenant, reference.as_str()));
-        if translation
-            .value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]))
-            .is_null()
-        {
+        if !translation.exists(Resource::Secrets, &[namespace, name])? {
             let finding = finding.referring_to("Secret", &format!("{namespace}/{name}"));
             translation.warn_at_option(option, finding.with_detail(Detail::NotFound));
-            return;
+            return Ok(());
         }
     }
     translation.warn(&finding);
+    Ok(())
 }
 
 /// Declares the checks of some options in their order. Returns `None` after a finding if one cannot be enforced.
@@ -141,12 +144,11 @@ pub(crate) fn declare(
             check["secret"] = json!(first);
             check["other_secrets"] = json!(others);
         }
-        let result: Option<std::result::Result<Check, String>> = translation.get(Query::check(&check))?;
-        let result = result.unwrap_or(Err("it has no result".to_owned()));
+        let result = declaration::declare(translation, &check)?;
         if let Err(problem) = &result {
             let message = format!("{} cannot be enforced: {problem}", pending.label);
             let secrets = used_secrets(translation, &check, &pending.secrets)?;
-            report_failure(translation, tenant, &secrets, message);
+            report_failure(translation, tenant, &secrets, message)?;
         }
         let mut services = Vec::new();
         for ProviderUrl { option, url } in &pending.providers {

@@ -17,11 +17,11 @@ pub(crate) enum ClosedRequests<'a> {
         host: &'a str,
         matching: &'a Match,
         normalize_paths: bool,
-        /// The name of the route in the access log. Only the request engine can read one.
-        route: Option<&'a str>,
+        /// The name of the route in the access log.
+        route: &'a str,
     },
     /// Those for the default backend of an Ingress.
-    DefaultBackend { host: &'a str, route: Option<&'a str> },
+    DefaultBackend { host: &'a str, route: &'a str },
     /// Those below the literal start of a path or a pattern.
     Prefix { host: &'a str, path: &'a str },
     /// Those on a listener of a Gateway.
@@ -95,11 +95,8 @@ fn close_scope(translation: &mut Translation, namespace: &str, scope: &str) {
     translation.guard_entry(CLOSED_NAMESPACES_MAP, namespace, "true");
 }
 
-fn closed_target(route: Option<&str>) -> String {
-    match route {
-        Some(route) => Target::new(CLOSED_BACKEND).encode(route),
-        None => CLOSED_BACKEND.to_owned(),
-    }
+fn closed_target(route: &str) -> String {
+    Target::new(CLOSED_BACKEND).encode(route)
 }
 
 fn or_any(host: &str) -> &str {
@@ -137,13 +134,16 @@ mod tests {
             host: "a.test",
             matching: &matching,
             normalize_paths: true,
-            route: Some("shop/web"),
+            route: "shop/web",
         });
         assert_eq!(closed, ["path-exact.map a.test/admin haptic-closed|shop/web"]);
 
         assert_eq!(
-            entries(ClosedRequests::DefaultBackend { host: "", route: None }),
-            ["host-default.map * haptic-closed"]
+            entries(ClosedRequests::DefaultBackend {
+                host: "",
+                route: "shop/web"
+            }),
+            ["host-default.map * haptic-closed|shop/web"]
         );
     }
 

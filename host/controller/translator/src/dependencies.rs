@@ -9,14 +9,13 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::{
-    ingress::{
-        references::has_endpoints,
-        url::{self, NameKind},
+    ingress::url::{self, NameKind},
+    services::{EndpointSlice, ServiceSpec},
+    translation::{
+        Collection, Detail, Finding, Metadata, Reason, Resource, Result, Translation, settings::EXTERNAL_NAMES,
     },
-    translation::{Collection, Detail, Finding, Query, Reason, Result, Translation, parse},
 };
 
 /// The uses of each Service, by its namespace and name.
@@ -30,7 +29,7 @@ pub(crate) const FAILING: Collection<(String, String, String), FailingDependency
     Collection::new("_failing-dependencies");
 
 /// A Service that a route needs besides its backends.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Dependency {
     namespace: String,
     service: String,
@@ -51,7 +50,7 @@ pub(crate) enum Purpose {
 }
 
 /// What gets the finding.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Dependent {
     /// A kind, a namespace and a name.
     Object(String, String, String),
@@ -59,22 +58,29 @@ pub(crate) enum Dependent {
     Defaults,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ServiceUse {
     dependent: Dependent,
     dependency: Dependency,
 }
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ServiceOutage {
     NotFound,
     NoReadyEndpoints,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct FailingDependency {
     dependency: Dependency,
     outage: ServiceOutage,
+}
+
+/// An object of any kind.
+#[derive(Deserialize)]
+pub(crate) struct DependentObject {
+    kind: String,
+    metadata: Metadata,
 }
 
 /// Emits the dependencies of an object. Of several with one Service and purpose, the first counts.
@@ -101,17 +107,15 @@ pub(crate) fn publish(
 }
 
 /// Emits the outage of the Service with this key, if it has one.
-pub(crate) fn check_service(translation: &mut Translation, key: Value) -> Result<()> {
-    let (namespace, name): (String, String) = parse(&key)?;
-    if let Some(outage) = find_outage(translation, &namespace, &name) {
+pub(crate) fn check_service(translation: &mut Translation, (namespace, name): (String, String)) -> Result<()> {
+    if let Some(outage) = find_outage(translation, &namespace, &name)? {
         OUTAGES.emit(translation, (&namespace, &name), &outage);
     }
     Ok(())
 }
 
 /// Passes the outage of the Service with this key to the objects that need it.
-pub(crate) fn notify_dependents(translation: &mut Translation, key: Value) -> Result<()> {
-    let key: (String, String) = parse(&key)?;
+pub(crate) fn notify_dependents(translation: &mut Translation, key: (String, String)) -> Result<()> {
     let Some(outage) = OUTAGES.first(translation, &key)? else {
         return Ok(());
     };
@@ -131,38 +135,29 @@ pub(crate) fn notify_dependents(translation: &mut Translation, key: Value) -> Re
 }
 
 /// Reports the failing dependencies of an object.
-pub(crate) fn report(translation: &mut Translation, object: Value) -> Result<()> {
-    let kind: String = parse(&object["kind"])?;
-    let namespace: String = parse(&object["metadata"]["namespace"])?;
-    let name: String = parse(&object["metadata"]["name"])?;
-    for failing in FAILING.all(translation, (kind, namespace, name))? {
+pub(crate) fn report(translation: &mut Translation, object: DependentObject) -> Result<()> {
+    let Metadata { namespace, name, .. } = object.metadata;
+    for failing in FAILING.all(translation, (object.kind, namespace, name))? {
         translation.warn(&failing.to_finding());
     }
     Ok(())
 }
 
-fn find_outage(translation: &mut Translation, namespace: &str, name: &str) -> Option<ServiceOutage> {
-    if !exists(translation, namespace, name) {
+fn find_outage(translation: &mut Translation, namespace: &str, name: &str) -> Result<Option<ServiceOutage>> {
+    let Some(service) = ServiceSpec::read(translation, namespace, name)? else {
         // Every cluster has this Service. Without it, the objects are files or those of some namespaces, and the name may
         // resolve although the controller has no such Service.
-        let sees_cluster = exists(translation, "default", "kubernetes");
-        return sees_cluster.then_some(ServiceOutage::NotFound);
-    }
-    if has_endpoints(translation, namespace, name) {
-        return None;
+        let sees_cluster = translation.exists(Resource::Services, &["default", "kubernetes"])?;
+        return Ok(sees_cluster.then_some(ServiceOutage::NotFound));
+    };
+    let slices = EndpointSlice::read_all(translation, namespace, name)?;
+    if service.is_external() || slices.iter().any(EndpointSlice::has_ready_endpoint) {
+        return Ok(None);
     }
 
     // Kubernetes gives a Service with a selector at least an empty slice. Manifests that are not applied yet have none.
-    let selector = translation.value(Query::object("services", &[namespace, name]).field(&["spec", "selector"]));
-    let slices = translation.value(Query::objects("endpointslices", &[namespace, name]).field(&["addressType"]));
-    let has_selector = selector.as_object().is_some_and(|labels| !labels.is_empty());
-    let awaits_slices = has_selector && slices.as_array().is_none_or(Vec::is_empty);
-    (!awaits_slices).then_some(ServiceOutage::NoReadyEndpoints)
-}
-
-fn exists(translation: &mut Translation, namespace: &str, name: &str) -> bool {
-    let query = Query::object("services", &[namespace, name]).field(&["metadata", "name"]);
-    !translation.value(query).is_null()
+    let awaits_slices = !service.selector.is_empty() && slices.is_empty();
+    Ok((!awaits_slices).then_some(ServiceOutage::NoReadyEndpoints))
 }
 
 // === impl Dependency ===
@@ -182,8 +177,8 @@ impl Dependency {
 
     /// Returns the dependency for a URL that an HAProxy pod resolves by DNS, if that URL names a Service.
     pub(crate) fn from_url(translation: &mut Translation, purpose: Purpose, url: &str) -> Result<Option<Self>> {
-        let domain: String = translation.get(Query::setting("external_names").field(&["cluster_domain"]))?;
-        let Ok(url) = url::read("", url, &translation.own_namespace()?, &[], &domain) else {
+        let domain = &EXTERNAL_NAMES.get(translation)?.cluster_domain;
+        let Ok(url) = url::read("", url, &translation.own_namespace()?, &[], domain) else {
             return Ok(None);
         };
         let Some(service) = &url.service else {
@@ -193,7 +188,7 @@ impl Dependency {
         let dependency = Self::new(purpose, service);
         let is_service = match url.name_kind {
             NameKind::Service | NameKind::PodOfService => true,
-            NameKind::Other => exists(translation, &dependency.namespace, &dependency.service),
+            NameKind::Other => translation.exists(Resource::Services, &[&dependency.namespace, &dependency.service])?,
             NameKind::PodAddress => false,
         };
         Ok(is_service.then_some(dependency))

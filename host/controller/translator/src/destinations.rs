@@ -5,12 +5,21 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use serde_json::json;
 
 use crate::{
     isolation::{ALLOWED_NAMES, ALLOWED_NETWORKS, Isolation, record_missing},
-    translation::{Finding, Query, Reason, Result, Translation},
+    translation::{Finding, Reason, Result, Translation, settings::EXTERNAL_NAMES},
 };
+
+pub(crate) const PRIVATE_NETWORKS: [&str; 7] = [
+    "10.0.0.0/8",
+    "100.64.0.0/10",
+    "127.0.0.0/8",
+    "172.16.0.0/12",
+    "192.168.0.0/16",
+    "::1",
+    "fc00::/7",
+];
 
 /// Returns the finding for a tenant's destination if that is a private address outside the allowed networks.
 pub(crate) fn check(translation: &mut Translation, subject: &str, host: &str) -> Result<Option<Finding>> {
@@ -23,9 +32,8 @@ pub(crate) fn check(translation: &mut Translation, subject: &str, host: &str) ->
         return Ok(None);
     };
     let address = address.to_canonical();
-    let private: Vec<String> = translation.get(Query::new("private-networks", "", json!([])))?;
-    let allowed: Vec<String> = translation.get(Query::setting("external_names").field(&[ALLOWED_NETWORKS]))?;
-    if !includes(&private, address) || includes(&allowed, address) {
+    let settings = EXTERNAL_NAMES.get(translation)?;
+    if !includes(&PRIVATE_NETWORKS, address) || includes(&settings.allowed_networks, address) {
         return Ok(None);
     }
 
@@ -38,18 +46,22 @@ pub(crate) fn check(translation: &mut Translation, subject: &str, host: &str) ->
 /// Records a name that may resolve to a private address. Once the operator has listed any names, or none, the others
 /// count as public.
 fn record_name(translation: &mut Translation, name: &str) -> Result<()> {
-    let allowed: Option<Vec<String>> = translation.get(Query::setting("external_names").field(&[ALLOWED_NAMES]))?;
-    if allowed.is_none() && route_model::text::is_lower_word(name, 1..=253, "._-") {
+    if EXTERNAL_NAMES.get(translation)?.allowed_names.is_none()
+        && route_model::text::is_lower_word(name, 1..=253, "._-")
+    {
         record_missing(translation, ALLOWED_NAMES, "", name);
     }
     Ok(())
 }
 
-fn includes(networks: &[String], address: IpAddr) -> bool {
-    networks.iter().any(|text| match text.parse::<IpNet>() {
-        Ok(network) => network.contains(&address),
-        Err(_) => text.parse() == Ok(address),
-    })
+fn includes(networks: &[impl AsRef<str>], address: IpAddr) -> bool {
+    networks
+        .iter()
+        .map(AsRef::as_ref)
+        .any(|text| match text.parse::<IpNet>() {
+            Ok(network) => network.contains(&address),
+            Err(_) => text.parse() == Ok(address),
+        })
 }
 
 #[cfg(test)]

@@ -5,14 +5,14 @@ mod groups;
 mod passwords;
 mod position;
 
-use crate::checks::open_issuers;
-use crate::translation::{Collection, Finding, Query, Reason, Stop, Translation, decode};
+use crate::checks::{self, open_issuers};
+use crate::translation::{Collection, Finding, Reason, Stop, Translation, decode, settings::NORMALIZE_PATHS};
 use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, Target, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
 
 use self::defaults::DefaultProtection;
-pub(crate) use self::groups::{EntryGroup, declare_entries, overflow};
+pub(crate) use self::groups::{EntryGroup, OVERFLOW, declare_entries};
 
 /// The set of the listeners that have routes with wildcard hosts, by map and listener.
 pub(crate) const WILDCARD_LISTENERS: Collection<(String, String), bool> = Collection::new("routing-wildcards");
@@ -36,17 +36,6 @@ pub(crate) struct RouteInput {
 #[derive(Clone, Copy)]
 pub(crate) struct Encoder {
     normalize_paths: bool,
-    support: Support,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Support {
-    /// The library `base` looks up only the name of a backend.
-    Backends,
-    /// The library `routing` applies filters, tests and weights.
-    Filters,
-    /// The library `annotations` applies policies and regex paths.
-    Policies,
 }
 
 /// Declares the map entries of a template's route, or those that close it.
@@ -58,20 +47,17 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate
         let checks = input
             .checks
             .into_iter()
-            .map(|check| encoder.declare_check(translation, &parsed.name, check));
+            .map(|check| declare_check(translation, &parsed.name, check));
         parsed.checks = checks.collect::<crate::translation::Result<_>>()?;
     }
 
-    if encoder.support == Support::Policies
-        && let Ok(route) = &mut parsed
+    if let Ok(route) = &mut parsed
         && let Some(problem) = passwords::declare(translation, route)?
     {
         parsed = Err(problem);
     }
 
-    if encoder.support == Support::Policies
-        && let Some(protection) = DefaultProtection::read(translation, input.default_auth)?
-    {
+    if let Some(protection) = DefaultProtection::read(translation, input.default_auth)? {
         parsed = parsed.and_then(|parsed| protection.cover(parsed));
     }
 
@@ -81,6 +67,33 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate
         Err(problem) => encoder.close(translation, requests(route), &problem)?,
     };
     declare_entries(translation, &groups)
+}
+
+/// Declares a check for the namespace and the object in the name of a route.
+fn declare_check(
+    translation: &mut Translation,
+    route: &str,
+    mut check: Map<String, Value>,
+) -> crate::translation::Result<Result<Check, String>> {
+    let (kind, tenant, name) = match route.splitn(3, '/').collect::<Vec<_>>()[..] {
+        [tenant, name] if !tenant.is_empty() => ("Route", tenant, name),
+        [kind, tenant, name] if !tenant.is_empty() => (kind, tenant, name),
+        _ => return Ok(Err("the route has no name".to_owned())),
+    };
+    let is_login = check.get("kind").is_some_and(|kind| kind == "jwt" || kind == "oidc");
+    if let Some(problem) = open_issuers::find_in_settings(check.get("settings").filter(|_| is_login)) {
+        return Ok(Err(problem));
+    }
+
+    for (field, default) in [
+        ("owner", json!(format!("{kind}/{name}"))),
+        ("settings", json!({})),
+        ("on_failure", json!("deny")),
+    ] {
+        check.entry(field).or_insert(default);
+    }
+    check.insert("tenant".to_owned(), tenant.into());
+    checks::declaration::declare(translation, &check.into())
 }
 
 fn parse(route: &str) -> Result<Route, String> {
@@ -122,21 +135,9 @@ fn closed(mut route: Route) -> Route {
 
 impl Encoder {
     pub(crate) fn read(translation: &mut Translation) -> crate::translation::Result<Self> {
-        let support = if translation.count_vocabularies()? > 0 {
-            Support::Policies
-        } else if translation.get(Query::is_blank("_route-support"))? {
-            Support::Backends
-        } else {
-            Support::Filters
-        };
         Ok(Self {
-            normalize_paths: translation.setting("normalize_paths")?,
-            support,
+            normalize_paths: NORMALIZE_PATHS.value(translation)?,
         })
-    }
-
-    pub(crate) fn has_patterns(self) -> bool {
-        self.support == Support::Policies
     }
 
     /// Declares the entries of a route, or those that close it.
@@ -146,24 +147,6 @@ impl Encoder {
             Err(problem) => self.close(translation, Some(route), &problem)?,
         };
         declare_entries(translation, &groups)
-    }
-
-    /// Creates the encoder for an Ingress, which has options only if their library is loaded.
-    pub(crate) fn for_ingress(normalize_paths: bool) -> Self {
-        Self {
-            normalize_paths,
-            support: Support::Policies,
-        }
-    }
-
-    /// Returns the entries of a route in JSON, or those that close it.
-    pub(crate) fn groups_or_closed(
-        self,
-        translation: &mut Translation,
-        route: &str,
-    ) -> crate::translation::Result<Vec<EntryGroup>> {
-        let groups = parse(route).and_then(|mut parsed| self.groups(translation, &mut parsed));
-        groups.or_else(|problem| self.close(translation, requests(route), &problem))
     }
 
     pub(crate) fn groups(self, translation: &mut Translation, route: &mut Route) -> Result<Vec<EntryGroup>, String> {
@@ -202,47 +185,8 @@ impl Encoder {
         Ok(groups)
     }
 
-    /// Declares a check for the namespace and the object in the name of a route.
-    fn declare_check(
-        self,
-        translation: &mut Translation,
-        route: &str,
-        mut check: Map<String, Value>,
-    ) -> crate::translation::Result<Result<Check, String>> {
-        let (kind, tenant, name) = match route.splitn(3, '/').collect::<Vec<_>>()[..] {
-            _ if self.support != Support::Policies => return Ok(Err("it needs the library annotations".to_owned())),
-            [tenant, name] if !tenant.is_empty() => ("Route", tenant, name),
-            [kind, tenant, name] if !tenant.is_empty() => (kind, tenant, name),
-            _ => return Ok(Err("the route has no name".to_owned())),
-        };
-        let is_login = check.get("kind").is_some_and(|kind| kind == "jwt" || kind == "oidc");
-        if let Some(problem) = open_issuers::find_in_settings(check.get("settings").filter(|_| is_login)) {
-            return Ok(Err(problem));
-        }
-
-        for (field, default) in [
-            ("owner", json!(format!("{kind}/{name}"))),
-            ("settings", json!({})),
-            ("on_failure", json!("deny")),
-        ] {
-            check.entry(field).or_insert(default);
-        }
-        check.insert("tenant".to_owned(), tenant.into());
-        let declared: Option<_> = translation.get(Query::check(&check.into()))?;
-        Ok(declared.unwrap_or(Err("it has no result".to_owned())))
-    }
-
     fn entries(self, route: &mut Route) -> Result<RouteEntries, String> {
         route.apply_checks()?;
-        if self.support != Support::Policies && (route.needs_policy_rules() || route.matching.has_pattern()) {
-            return Err("the route's policy, checks, filters or regex path need the library annotations".to_owned());
-        }
-        if self.support == Support::Backends {
-            if !route.is_plain() {
-                return Err("the route's filters, tests, weights or listener need the library routing".to_owned());
-            }
-            route.name.clear();
-        }
         let lookup = route.matching.lookup();
         route.entries(&if self.normalize_paths {
             lookup.normalized()

@@ -7,8 +7,8 @@
 //! request matches it, the request engine continues in the Gateway's route tables. If the route rewrites the path, the
 //! engine checks the new path against the protected paths of both the Ingresses and the Gateway.
 //!
-//! In standalone mode, no API server has checked the types of the fields. Some fields are therefore parsed as plain
-//! JSON values, so that a wrong type invalidates only their own rule or listener instead of the whole object.
+//! In standalone mode, no API server has checked the types of the fields. Some fields therefore have a result of their
+//! own, or stay JSON, so that a wrong type invalidates only their rule, listener or port instead of the whole object.
 
 mod certificates;
 pub(crate) mod claims;
@@ -16,7 +16,7 @@ pub(crate) mod class;
 mod conditions;
 pub(crate) mod listeners;
 pub(crate) mod objects;
-mod permissions;
+pub(crate) mod permissions;
 pub(crate) mod policies;
 pub(crate) mod ports;
 pub(crate) mod route;
@@ -27,3 +27,4 @@ pub(crate) mod statuses;
 pub(crate) mod tenants;
 #[cfg(test)]
 mod tests;
+mod tls;

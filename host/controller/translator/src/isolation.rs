@@ -1,14 +1,18 @@
 //! How far tenants are isolated, and the settings that an installation needs before isolation starts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Value, json};
 
-use crate::translation::{Collection, Query, Result, Stop, Translation};
+use crate::translation::{Collection, Result, Setting, Stop, Translation, settings::EXTERNAL_NAMES};
 
 /// The set of the entries that the settings lack for all traffic to continue: the setting's name, the key in it, which
 /// is empty for a list, and the item.
 const MISSING_VALUES: Collection<(String, String, String), bool> = Collection::new("_missing-values");
+
+const UNTRUSTED_TENANTS: Setting<Option<bool>> = Setting::new("untrusted_tenants");
+const REPORTS_MISSING_VALUES: Setting<bool> = Setting::new(MissingValues::SETTING);
 
 /// The key under which a render records whether it has isolated the tenants.
 const MODE_DECISION: &str = "isolation";
@@ -28,9 +32,24 @@ pub(crate) enum Isolation {
     Strict,
 }
 
+/// The report of the settings without which isolation takes requests from routes. It has the form of `extraContext`.
+#[derive(Default, PartialEq, Serialize)]
+pub struct MissingValues {
+    /// Each list is complete, because it replaces the operator's own.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    external_names: BTreeMap<String, BTreeSet<String>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    shared_hosts: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl MissingValues {
+    /// The private setting that requests this report.
+    pub const SETTING: &str = "_reports_missing_values";
+}
+
 impl Isolation {
     pub(crate) fn read(translation: &mut Translation) -> Result<Self> {
-        Ok(match translation.setting("untrusted_tenants")? {
+        Ok(match UNTRUSTED_TENANTS.value(translation)? {
             Some(false) => Self::Off,
             None => Self::Default,
             Some(true) => Self::Strict,
@@ -56,10 +75,10 @@ pub(crate) fn check_values(translation: &mut Translation) -> Result<()> {
         return Ok(());
     }
 
-    let is_preview: bool = translation.setting("_reports_missing_values")?;
+    let is_preview = REPORTS_MISSING_VALUES.value(translation)?;
     let was_shared = match translation.recall(MODE_DECISION)? {
         Some(mode) => mode == SHARED,
-        None => translation.get(Query::predates_decisions())?,
+        None => translation.host.predates_decisions()?,
     };
     if !is_preview && !was_shared {
         return Ok(());
@@ -69,48 +88,38 @@ pub(crate) fn check_values(translation: &mut Translation) -> Result<()> {
         return Ok(());
     };
     if is_preview {
-        report_items(translation, "", &values);
+        translation.report(values);
         return Ok(());
     }
 
     let message = format!(
-        "isolating the tenants would take requests from routes that are served now; these settings keep them: {values}"
+        "isolating the tenants would take requests from routes that are served now; these settings keep them: {}",
+        json!(values)
     );
     let hint = "review them, and add them to spec.extraContext (config.extraContext in the chart); \
         `haptic preflight` prints all of them";
     Err(Stop::invalid(message, hint))
 }
 
-/// Reports each item after the JSON pointer of its list, because the length of a message is limited.
-fn report_items(translation: &mut Translation, pointer: &str, values: &Value) {
-    for (name, field) in values.as_object().into_iter().flatten() {
-        report_items(translation, &format!("{pointer}/{name}"), field);
-    }
-    for item in values.as_array().into_iter().flatten().filter_map(Value::as_str) {
-        translation.note(&json!([pointer, item]).to_string(), "MissingValue");
-    }
-}
-
-/// Returns the settings with their missing items. Each list is complete, because it replaces the operator's own.
-fn missing_values(translation: &mut Translation) -> Result<Option<Value>> {
+fn missing_values(translation: &mut Translation) -> Result<Option<MissingValues>> {
     let missing = MISSING_VALUES.keys(translation, ())?;
     if missing.is_empty() {
         return Ok(None);
     }
 
-    let destinations = translation.value(Query::setting("external_names"));
-    let mut values = Value::Object(Map::new());
-    for group in missing.chunk_by(|one, other| one.0 == other.0 && one.1 == other.1) {
-        let (setting, key, _) = &group[0];
-        let (list, given) = if setting == SHARED_HOSTS {
-            (&mut values[setting][key], &Value::Null)
-        } else {
-            (&mut values["external_names"][setting], &destinations[setting])
+    let destinations = EXTERNAL_NAMES.get(translation)?;
+    let mut values = MissingValues::default();
+    for (setting, key, item) in missing {
+        let given = match setting.as_str() {
+            SHARED_HOSTS => {
+                values.shared_hosts.entry(key).or_default().insert(item);
+                continue;
+            }
+            ALLOWED_NETWORKS => &destinations.allowed_networks[..],
+            _ => destinations.allowed_names.as_deref().unwrap_or_default(),
         };
-
-        let given = given.as_array().into_iter().flatten().filter_map(Value::as_str);
-        let items: BTreeSet<&str> = given.chain(group.iter().map(|(_, _, item)| item.as_str())).collect();
-        *list = json!(items);
+        let list = values.external_names.entry(setting);
+        list.or_insert_with(|| given.iter().cloned().collect()).insert(item);
     }
     Ok(Some(values))
 }
@@ -133,22 +142,22 @@ mod tests {
     fn only_the_first_render_with_isolation_needs_the_values() {
         for (fields, expected) in [
             (json!({}), &[][..]),
-            (json!({ "predates-decisions ": true }), &["InvalidValue"]),
+            (json!({ "predates-decisions": true }), &["InvalidValue"]),
             (json!({ "recall isolation": "shared" }), &["InvalidValue"]),
             (
-                json!({ "recall isolation": "isolated", "predates-decisions ": true }),
+                json!({ "recall isolation": "isolated", "predates-decisions": true }),
                 &[],
             ),
             (
-                json!({ "predates-decisions ": true, "setting untrusted_tenants": false }),
+                json!({ "predates-decisions": true, "setting untrusted_tenants": false }),
                 &[],
             ),
             (
-                json!({ "predates-decisions ": true, "setting untrusted_tenants": true }),
+                json!({ "predates-decisions": true, "setting untrusted_tenants": true }),
                 &[],
             ),
-            (json!({ "predates-decisions ": true, "keys _missing-values": [] }), &[]),
-            (json!({ "setting _reports_missing_values": true }), &["MissingValue"]),
+            (json!({ "predates-decisions": true, "keys _missing-values": [] }), &[]),
+            (json!({ "setting _reports_missing_values": true }), &[]),
         ] {
             assert_eq!(reasons(&fields), expected, "{fields}");
         }
@@ -159,11 +168,12 @@ mod tests {
         let world = json!({
             "keys _missing-values": [["allowed_networks", "", "10.0.0.1"], ["shared_hosts", "*", "a"], ["shared_hosts", "*", "b"]],
             "setting external_names": { "allowed_networks": ["10.9.0.0/16"] },
+            "setting _reports_missing_values": true,
         });
         let expected = json!({
             "external_names": { "allowed_networks": ["10.0.0.1", "10.9.0.0/16"] },
             "shared_hosts": { "*": ["a", "b"] },
         });
-        assert_eq!(record(&world, missing_values).value, expected);
+        assert_eq!(record(&world, check_values).reports(), [&expected]);
     }
 }

@@ -18,6 +18,8 @@ mod isolation;
 mod listed;
 mod options;
 mod policies;
+mod secrets;
+mod services;
 mod stages;
 #[cfg(test)]
 mod tests;
@@ -31,10 +33,15 @@ pub use self::{
         modsecurity::ModSecurityMode,
         precedence::{KeyResolution, resolve_keys},
     },
+    ingress::{declarations::outline::IngressOutline, trust::VerifiedServer},
+    isolation::MissingValues,
     stages::snippets::{Snippet, stage_snippets},
 };
+#[cfg(feature = "fuzzing")]
+pub use crate::translation::testing::run_in_world;
 use crate::{
     hook_rules::{BackendRules, FrontendRules, Rules, StageRules},
+    secrets::TextRequest,
     translation::run,
 };
 
@@ -44,7 +51,7 @@ pub struct BundledTranslator;
 type Function = fn(&str, &mut dyn TranslationHost) -> Result<String, TranslationError>;
 
 /// The functions behind the macros of the libraries.
-const FUNCTIONS: [(&str, Function); 8] = [
+const FUNCTIONS: [(&str, Function); 10] = [
     ("haptic_route", |input, host| run(entries::declare, input, host)),
     ("haptic_backend", |input, host| {
         run(backends::declaration::declare_for_template, input, host)
@@ -52,8 +59,10 @@ const FUNCTIONS: [(&str, Function); 8] = [
     ("haptic_service_servers", |input, host| {
         run(backends::service_servers::list, input, host)
     }),
-    ("haptic_ingress_certificate", |input, host| {
-        run(ingress::certificates::entries, input, host)
+    ("haptic_stored_text", |input, host| run(TextRequest::read, input, host)),
+    ("haptic_joined_pem", |input, host| run(TextRequest::join, input, host)),
+    ("haptic_private_networks", |input, host| {
+        run(|_, ()| Ok(destinations::PRIVATE_NETWORKS), input, host)
     }),
     ("haptic_engine_call", |input, host| {
         run(|_, rules: StageRules| Ok(rules.call()), input, host)

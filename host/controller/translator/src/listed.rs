@@ -5,14 +5,16 @@ use route_options::OptionName;
 use serde_json::{Value, json};
 
 use crate::{
-    annotations::{fields::annotation_key, spellings},
     backends::Backend,
     checks::CheckFamily,
     entries::EntryGroup,
-    options::{HttpsRedirect, OptionMap, Options},
+    options::{HttpsRedirect, Options},
     policies::outer::default_options,
-    translation::{Query, Result, Translation, to_text},
+    services::{PortReference, ServiceSpec},
+    translation::{Resource, Result, Setting, Translation},
 };
+
+const LISTS_ROUTES: Setting<bool> = Setting::new(haptic_model::LISTS_ROUTES_SETTING);
 
 /// The size of one entry's value, well below HAProxy's limit for a line.
 const ENTRY_BYTES: usize = 4096;
@@ -20,7 +22,7 @@ const ENTRY_BYTES: usize = 4096;
 const MAX_ITEMS: usize = 256;
 
 pub(crate) fn is_requested(translation: &mut Translation) -> Result<bool> {
-    translation.setting(haptic_model::LISTS_ROUTES_SETTING)
+    LISTS_ROUTES.value(translation)
 }
 
 /// Returns the facts of a route with these options, the outermost first.
@@ -41,25 +43,6 @@ pub(crate) fn from_options<'a>(
     });
     add_options(&mut facts, &merged);
     Ok(facts)
-}
-
-/// Returns the options that the library `ingress` reads itself, and that a plan therefore lacks.
-pub(crate) fn basic_options(annotations: &OptionMap) -> Options {
-    let mut options = Options::default();
-    for &option in OptionName::ALL {
-        let is_basic = option.native_key().is_some_and(|key| key.basic);
-        let Some(value) = annotations.get(&annotation_key(option)).filter(|_| is_basic) else {
-            continue;
-        };
-
-        // An invalid value has a finding, and no effect.
-        let text = spellings::plain(option.key_name(), &to_text(value));
-        if !text.is_empty() {
-            let value = text.parse::<bool>().map_or_else(|_| Value::from(text), Value::from);
-            options.set(option.as_str(), &value).ok();
-        }
-    }
-    options
 }
 
 /// Adds the options that the facts do not have yet.
@@ -113,15 +96,19 @@ fn shortened(value: Value) -> Value {
 
 /// Adds the numbers of the ports that the backends of an Ingress refer to by name.
 pub(crate) fn add_port_numbers(translation: &mut Translation, target: &mut Target, backends: &[Backend]) {
-    for backend in backends.iter().filter(|backend| backend.port.is_string()) {
-        let service = Query::object("services", &[&backend.namespace, &backend.service]);
-        let ports = translation.value(service.field(&["spec", "ports"]));
-        let port = ports
-            .as_array()
-            .into_iter()
-            .flatten()
-            .find(|port| port["name"] == backend.port);
-        if let Some(number) = port.and_then(|port| port["port"].as_u64()?.try_into().ok()) {
+    for backend in backends {
+        let PortReference::Name(name) = &backend.port else {
+            continue;
+        };
+        // A Service that cannot be read fails its backend with a finding, and the other paths stay.
+        let Ok(Some(service)) =
+            translation.spec::<ServiceSpec>(Resource::Services, &[&backend.namespace, &backend.service])
+        else {
+            continue;
+        };
+
+        let port = service.ports.iter().find(|port| port.name == *name);
+        if let Some(number) = port.and_then(|port| port.port.try_into().ok()) {
             target
                 .listed
                 .get_or_insert_default()

@@ -44,7 +44,17 @@ macro_rules! options {
             }
         }
 
+        impl PartialEq for Options {
+            fn eq(&self, other: &Self) -> bool {
+                $(self.$field == other.$field &&)* self.others == other.others
+            }
+        }
+
         impl Options {
+            pub(crate) fn is_empty(&self) -> bool {
+                $(self.$field.is_none() &&)* self.others.is_empty()
+            }
+
             /// Replaces each option that `winner` sets.
             pub(crate) fn overlay(&mut self, mut winner: Self) {
                 $(take_if_set(&mut self.$field, &mut winner.$field);)*
@@ -209,10 +219,6 @@ impl Options {
         names
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.names().is_empty()
-    }
-
     /// Returns the value of an option that has a field, or null if it is not set.
     pub(crate) fn get(&self, option: &str) -> Value {
         let found = self.fields_unlike(None).into_iter().find(|(name, _)| name == option);
@@ -286,12 +292,6 @@ impl Options {
         let mut names: Vec<_> = fields.chain(others.map(|(name, _)| name.clone())).collect();
         names.sort_unstable();
         names
-    }
-}
-
-impl PartialEq for Options {
-    fn eq(&self, other: &Self) -> bool {
-        self.differences(other).is_empty() && other.differences(self).is_empty()
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) mod target;
 pub(crate) mod tests;
 
 use crate::translation::{
-    Collection, Detail, Finding, Metadata, PartLabel, Query, Reason, Result, Translation, parse,
+    Collection, Detail, Finding, Metadata, PartLabel, Reason, Resource, Result, Translation, parse,
     policies::{Attached, TARGETS},
     to_text, without_nulls,
 };
@@ -48,37 +48,35 @@ pub(crate) const RESTRICTS_ACCESS: Collection<(String, String), bool> = Collecti
 pub(crate) const TARGETED_KINDS: Collection<(String,), bool> = Collection::new("_route-policy-kinds");
 
 const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
-/// The group, the kind and the watched resource of each kind of target.
-const TARGET_KINDS: [[&str; 3]; 7] = [
-    [GATEWAY_GROUP, "Gateway", "gateways"],
-    [GATEWAY_GROUP, "ListenerSet", "listenersets"],
-    [GATEWAY_GROUP, "HTTPRoute", "httproutes"],
-    [GATEWAY_GROUP, "GRPCRoute", "grpcroutes"],
-    [GATEWAY_GROUP, "TLSRoute", "tlsroutes"],
-    [GATEWAY_GROUP, "TCPRoute", "tcproutes"],
-    ["networking.k8s.io", "Ingress", "ingresses"],
+/// The group and the resource of each kind of target.
+const TARGET_KINDS: [(&str, Resource); 7] = [
+    (GATEWAY_GROUP, Resource::Gateways),
+    (GATEWAY_GROUP, Resource::ListenerSets),
+    (GATEWAY_GROUP, Resource::HttpRoutes),
+    (GATEWAY_GROUP, Resource::GrpcRoutes),
+    (GATEWAY_GROUP, Resource::TlsRoutes),
+    (GATEWAY_GROUP, Resource::TcpRoutes),
+    ("networking.k8s.io", Resource::Ingresses),
 ];
 const MAX_TARGETS: usize = 16;
 /// The field of a stand-in that describes the policy which haptic cannot enforce. Only files have such policies.
 pub(crate) const STANDS_IN_FOR: &str = "standsInFor";
-const TOP_LEVEL_FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
+const UNUSED_FIELDS: [&str; 3] = ["apiVersion", "kind", "status"];
 /// The limit for the options as JSON. It leaves room for the rest of a map line.
 const MAX_BYTES: usize = 14_000;
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct PolicyInput {
+pub(crate) struct RoutePolicy {
     metadata: Metadata,
-    spec: Value,
-    /// The names of the unknown fields beside `spec`.
+    /// The table of the native annotations defines its fields.
     #[serde(default)]
-    misplaced: Vec<String>,
-    /// `None` without the library `annotations`.
-    settings: Option<AnnotationSettings>,
+    spec: Value,
+    #[serde(flatten)]
+    other_fields: OptionMap,
 }
 
 /// A RoutePolicy with its references resolved.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ParsedPolicy {
     /// The values of the valid fields, by the keys of the annotations that they replace on an Ingress.
@@ -91,7 +89,6 @@ pub(crate) struct ParsedPolicy {
     unresolved: Vec<String>,
     /// Whether a field that may restrict access or edit a header is invalid.
     is_closed: bool,
-    lacks_library: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -104,40 +101,22 @@ struct TargetRef {
     section_name: String,
 }
 
-pub(crate) fn publish(translation: &mut Translation, mut policy: Value) -> Result<()> {
+pub(crate) fn publish(translation: &mut Translation, policy: RoutePolicy) -> Result<()> {
     publish_targets(translation)?;
-
-    let has_library = translation.count_vocabularies()? > 0;
-    let settings = if has_library {
-        Some(AnnotationSettings::read(translation)?)
-    } else {
-        None
-    };
-    let fields = policy.as_object().into_iter().flat_map(serde_json::Map::keys);
-    let misplaced = fields
-        .filter(|name| !TOP_LEVEL_FIELDS.contains(&name.as_str()))
-        .cloned()
-        .collect();
-    let input = PolicyInput {
-        metadata: parse(&policy["metadata"])?,
-        misplaced,
-        spec: policy["spec"].take(),
-        settings,
-    };
-    translation.try_part(PartLabel::new("spec"), |translation| read(translation, input))?;
+    translation.try_part(PartLabel::new("spec"), |translation| read(translation, policy))?;
     Ok(())
 }
 
 /// Emits the targets of the unit's policy. It is lenient, so that a policy with an error closes its routes.
 pub(crate) fn publish_targets(translation: &mut Translation) -> Result<()> {
-    let namespace: String = translation.get(Query::item(&["metadata", "namespace"]))?;
-    let name: String = translation.get(Query::item(&["metadata", "name"]))?;
-    let targets = match translation.value(Query::item(&["spec", "targetRefs"])) {
-        Value::Array(targets) if !targets.is_empty() => targets,
-        Value::Object(target) if !target.is_empty() => vec![target.into()],
-        _ => match translation.value(Query::item(&["spec", "targetRef"])) {
-            Value::Array(targets) => targets,
-            target => vec![target],
+    let namespace: String = translation.item_field(&["metadata", "namespace"])?.unwrap_or_default();
+    let name: String = translation.item_field(&["metadata", "name"])?.unwrap_or_default();
+    let targets = match translation.item_field(&["spec", "targetRefs"])? {
+        Some(Value::Array(targets)) if !targets.is_empty() => targets,
+        Some(Value::Object(target)) if !target.is_empty() => vec![target.into()],
+        _ => match translation.item_field(&["spec", "targetRef"])? {
+            Some(Value::Array(targets)) => targets,
+            target => target.into_iter().collect(),
         },
     };
 
@@ -167,10 +146,10 @@ pub(crate) fn publish_targets(translation: &mut Translation) -> Result<()> {
 }
 
 /// Parses a RoutePolicy, resolves its references, and emits the result.
-pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<()> {
+pub(crate) fn read(translation: &mut Translation, input: RoutePolicy) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
-    let (parsed, findings) = translation
-        .with_findings(|translation| ParsedPolicy::parse(translation, namespace, &input.spec, input.settings));
+    let (parsed, findings) =
+        translation.with_findings(|translation| ParsedPolicy::parse(translation, namespace, &input.spec));
     // A field still applies if a part of it has no effect.
     let invalid = findings
         .iter()
@@ -179,7 +158,11 @@ pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<
         invalid: invalid.map(Finding::message_with_hint).collect(),
         ..parsed?
     };
-    for field in &input.misplaced {
+    for field in input
+        .other_fields
+        .keys()
+        .filter(|name| !UNUSED_FIELDS.contains(&name.as_str()))
+    {
         let hint = "check the indentation; the options belong in `spec`";
         let finding = Finding::invalid(format!("{field} is not a known field"), hint).at(field);
         translation.warn(&finding);
@@ -203,8 +186,8 @@ pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<
 
 /// Lets the webhook admit the first version of a policy that has errors. A denial would leave its targets unprotected,
 /// whereas a denied update leaves the previous version in place.
-pub(crate) fn admit_first_version(translation: &mut Translation, policy: &Value) {
-    if policy["metadata"]["generation"] == 1 {
+pub(crate) fn admit_first_version(translation: &mut Translation) -> Result<()> {
+    if translation.item_field(&["metadata", "generation"])? == Some(1) {
         let message =
             "the first version of this policy is admitted with its errors, so that its targets are not unprotected";
         translation.warn(&Finding::warning(
@@ -213,6 +196,7 @@ pub(crate) fn admit_first_version(translation: &mut Translation, policy: &Value)
             "fix the policy's other findings",
         ));
     }
+    Ok(())
 }
 
 // === impl ParsedPolicy ===
@@ -229,12 +213,14 @@ impl ParsedPolicy {
         }))
     }
 
-    fn parse(
-        translation: &mut Translation,
-        namespace: &str,
-        spec: &Value,
-        settings: Option<AnnotationSettings>,
-    ) -> Result<Self> {
+    /// Returns the options of a policy. One whose unit has failed has none.
+    fn find_options(translation: &mut Translation, namespace: &str, name: &str) -> Result<Options> {
+        Ok(POLICIES
+            .first(translation, (namespace, name))?
+            .map_or_default(|policy| policy.options))
+    }
+
+    fn parse(translation: &mut Translation, namespace: &str, spec: &Value) -> Result<Self> {
         // Its status reports a stand-in, once it is known whether haptic serves a target.
         if spec[STANDS_IN_FOR].is_string() {
             return Ok(Self {
@@ -243,15 +229,7 @@ impl ParsedPolicy {
             });
         }
 
-        let Some(settings) = settings else {
-            // The policy may be meant for another installation, so there is no finding here. Its status reports the
-            // missing library once a route uses the policy.
-            return Ok(Self {
-                is_closed: true,
-                lacks_library: true,
-                ..Self::default()
-            });
-        };
+        let settings = AnnotationSettings::read(translation)?;
         let mut given: OptionMap = parse::<Option<_>>(spec)?.unwrap_or_default();
         let targets = TargetRef::list(&without_nulls(given.remove("targetRefs").unwrap_or_default()));
         if let Err(problem) = &targets {
@@ -266,7 +244,7 @@ impl ParsedPolicy {
         } = fields::convert(translation, &given)?;
         let mut input = annotations::AnnotationInput::new(annotations, tables, namespace, settings);
         input.origin = Origin::Policy;
-        let read = annotations::read(translation, &mut input)?;
+        let read = annotations::read(translation, &input)?;
         translation.option_fields.clone_from(&read.summary.fields);
         input.annotations.retain(|key, _| !read.rejected.contains(key));
         let mut parsed = Self {
@@ -282,7 +260,7 @@ impl ParsedPolicy {
                 .retain(|key, _| CheckFamily::for_option(key).is_none() && !key.contains("/api-key-"));
         }
         lists::store(translation, namespace, &mut parsed)?;
-        if json!(parsed.options).to_string().len() > MAX_BYTES {
+        if parsed.option_bytes() > MAX_BYTES {
             let message = format!("the fields need more than {MAX_BYTES} bytes");
             translation.warn(&Finding::invalid(
                 message,
@@ -305,9 +283,9 @@ impl ParsedPolicy {
         ];
         for (option, name) in secrets {
             let Some(name) = name else { continue };
-            let found = translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]));
+            let exists = translation.exists(Resource::Secrets, &[namespace, name])?;
             *name = format!("{namespace}/{name}");
-            if found.is_null() {
+            if !exists {
                 let message = format!("Secret {name} does not exist");
                 let hint = "create it; until then clients get 503";
                 let finding = Finding::warning(Reason::UnresolvedReference, message, hint).referring_to("Secret", name);
@@ -336,6 +314,11 @@ impl ParsedPolicy {
         Ok(resolved)
     }
 
+    /// Returns the size of the options as JSON.
+    pub(crate) fn option_bytes(&self) -> usize {
+        json!(self.options).to_string().len()
+    }
+
     fn restricts(&self) -> bool {
         self.options.restricts_access() || self.options.has_fixed_denial()
     }
@@ -356,7 +339,10 @@ impl TargetRef {
             ..
         } in &all
         {
-            if !TARGET_KINDS.iter().any(|known| known[..2] == [group, kind]) {
+            if !TARGET_KINDS
+                .iter()
+                .any(|(known, resource)| known == group && resource.kind() == kind)
+            {
                 return Err(format!("a policy cannot target the kind {kind} of the group {group}"));
             }
             if kind == "Ingress" && !section_name.is_empty() {

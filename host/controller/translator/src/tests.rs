@@ -1,10 +1,20 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::translation::testing::{Translated, translate};
+use std::collections::BTreeMap;
+
+use crate::translation::testing::{Translated, record, translate};
 use route_options::{AccessProperty, OptionName};
 use serde_json::{Value, json};
 
-use crate::checks::CheckFamily;
+use crate::{
+    checks::CheckFamily,
+    ingress::{
+        canary,
+        certificates::{self, CertificateHosts},
+        declarations, neighbours, summary,
+    },
+    translation::Metadata,
+};
 
 fn merged(mut input: Value, fields: Value) -> Value {
     input
@@ -18,7 +28,7 @@ fn merged(mut input: Value, fields: Value) -> Value {
 fn tables(keys: &Value) -> Value {
     let foreign =
         json!({ "rank": 1, "prefixes": ["b/"], "fallback_prefixes": ["ingress.kubernetes.io/"], "keys": keys });
-    json!([{ "rank": 0, "prefixes": ["a/"], "keys": keys }, foreign])
+    json!({ "a": { "rank": 0, "prefixes": ["a/"], "keys": keys }, "b": foreign })
 }
 
 fn read(keys: Value, fields: Value) -> Translated {
@@ -27,10 +37,10 @@ fn read(keys: Value, fields: Value) -> Translated {
         "server_timeout": null,
     });
     let input = json!({
-        "metadata": { "namespace": "shop", "name": "web" }, "tables": tables(&keys), "settings": settings, "claimed": [],
-        "defaults": {}, "default_annotations": {},
+        "metadata": { "namespace": "shop", "name": "web" }, "settings": settings, "claimed": [], "defaults": {},
     });
-    translate(crate::ingress::summary::read, &merged(input, fields), &json!({}))
+    let world = json!({ "setting annotation_vocabularies": tables(&keys) });
+    translate(summary::read, &merged(input, fields), &world)
 }
 
 /// Translates an Ingress with one path and no host. The value is its plan.
@@ -38,18 +48,14 @@ fn plan(options: Value, path: &str, world: Value) -> Translated {
     let path = json!({ "path": path, "pathType": "Prefix", "backend": { "service": { "name": "web", "port": { "number": 80 } } } });
     let ingress = json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { "rules": [{ "http": { "paths": [path] } }] } });
     let settings = json!({
-        "setting external_names cluster_domain": "cluster.local", "setting public_https_port": 443, "haproxy ": [3, 4],
-        "setting-keys annotation_vocabularies": ["a", "b"], "setting normalize_paths": true, "setting _ingress_outlines": true,
+        "setting external_names cluster_domain": "cluster.local", "setting public_https_port": 443, "haproxy": [3, 4],
+        "setting annotation_vocabularies": tables(&json!({})), "setting normalize_paths": true, "setting _ingress_outlines": true,
         "first ingress-claimed-hosts shop web": [],
         "first ingress-options shop web": { "options": options },
     });
 
-    let mut translated = translate(
-        crate::ingress::declarations::declare,
-        &ingress,
-        &merged(settings, world),
-    );
-    translated.value = translated.calls("perform")[0].0["include"]["variables"]["outline"]["plan"].clone();
+    let mut translated = translate(declarations::declare, &ingress, &merged(settings, world));
+    translated.value = translated.reports()[0]["plan"].clone();
     assert!(translated.value.is_object(), "{:?}", translated.calls("fail"));
     translated
 }
@@ -81,7 +87,7 @@ fn a_route_becomes_map_entries() {
 
 #[test]
 fn a_route_whose_policy_cannot_be_enforced_is_closed() {
-    let declared = declare_route(&json!({ "backend": "web", "policy": { "addresses": [["deny", "::1"]] } }));
+    let declared = declare_route(&json!({ "backend": "web", "policy": { "addresses": "::1" } }));
     assert_eq!(
         declared.calls("map_entry").last().unwrap().1["backends"],
         json!(["haptic-closed"])
@@ -170,7 +176,8 @@ fn the_lowest_rank_wins_but_deny_lists_add_up() {
     );
     assert_eq!(reading.reasons(), ["IgnoredAnnotation"]);
 
-    let tables: Vec<crate::Table> = serde_json::from_value(tables(&keys)).unwrap();
+    let tables: BTreeMap<String, crate::Table> = serde_json::from_value(tables(&keys)).unwrap();
+    let tables: Vec<_> = tables.into_values().collect();
     let resolved = crate::resolve_keys(annotations.as_object().unwrap().keys(), &tables);
     let winners = [
         "a/retries",
@@ -343,8 +350,11 @@ fn a_terminating_endpoint_is_disabled_only_beside_a_ready_one() {
     let terminating = json!({ "ready": false, "terminating": true });
     for is_ready in [true, false] {
         let servers = backend(json!({}), &[terminating.clone(), json!({ "ready": is_ready })]).value["servers"].take();
-        assert_eq!(servers[0], json!(["192.0.2.1-8080", "192.0.2.1", 8080, is_ready, null]));
-        assert_eq!(servers[1].is_array(), is_ready);
+        let expected = json!({
+            "name": "192.0.2.1-8080", "address": "192.0.2.1", "port": 8080, "is_disabled": is_ready, "spare": null,
+        });
+        assert_eq!(servers[0], expected);
+        assert_eq!(servers[1].is_object(), is_ready);
     }
 }
 
@@ -360,7 +370,7 @@ fn a_backend_without_its_port_or_its_client_certificate_has_no_servers() {
             (vec!["UnresolvedReference"], &json!([]))
         );
     }
-    assert!(backend(json!({ "port": 8080, "by_target_port": true }), &[json!({})]).value["servers"][0].is_array());
+    assert!(backend(json!({ "port": 8080, "by_target_port": true }), &[json!({})]).value["servers"][0].is_object());
 }
 
 #[test]
@@ -368,12 +378,17 @@ fn a_host_that_only_the_default_certificate_names_gets_no_entry() {
     let world = json!({
         "setting default_certificate": { "namespace": "edge", "name": "wide" },
         "object secrets edge wide metadata name": "wide",
-        "certificate the default certificate edge wide": { "path": "wide.pem", "names": ["*.wide.test"] },
+        "certificate-names ssl/edge_wide.pem": ["*.wide.test"],
     });
     let entries = |names: &[&str], subjects: &[&str]| {
-        let metadata = json!({ "namespace": "shop", "name": "web" });
-        let input = json!({ "metadata": metadata, "names": names, "subjects": subjects, "extra_hosts": {} });
-        translate(crate::ingress::certificates::entries, &input, &world).value
+        let metadata = Metadata::default();
+        let extra_hosts = BTreeMap::new();
+        let hosts = CertificateHosts::without_rules(&metadata, &extra_hosts);
+        let [names, subjects] = [names, subjects].map(|list| list.iter().map(ToString::to_string).collect::<Vec<_>>());
+        record(&world, |translation| {
+            certificates::entries(translation, &hosts, names, &subjects)
+        })
+        .value
     };
     let names = ["own.wide.test", "other.wide.test", "other.test"];
     assert_eq!(
@@ -391,7 +406,7 @@ fn a_host_that_only_the_default_certificate_names_gets_no_entry() {
 fn ingress_with(spec: Value) -> Translated {
     let ingress = json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": spec });
     translate(
-        crate::ingress::declarations::declare,
+        declarations::declare,
         &ingress,
         &json!({ "first ingress-claimed-hosts shop web": [] }),
     )
@@ -407,6 +422,97 @@ fn tls_entries_without_hosts_pay_for_the_hosts_of_all_rules() {
 
     assert!(with_entries(2).has_succeeded);
     assert!(!with_entries(2000).has_succeeded);
+}
+
+fn rule(host: &str, path: &str) -> Value {
+    let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
+    json!({ "host": host, "http": { "paths": [{ "path": path, "pathType": "Prefix", "backend": backend }] } })
+}
+
+/// Declares the Ingress `shop/NAME` with this summary.
+fn declare_ingress(name: &str, spec: &Value, summary: &Value, world: Value) -> Translated {
+    let ingress = json!({ "metadata": { "namespace": "shop", "name": name }, "spec": spec });
+    let own = json!({
+        "setting untrusted_tenants": false,
+        "setting annotation_vocabularies": tables(&json!({})),
+        "is-watched secrets": true,
+        format!("first ingress-options shop {name}"): summary,
+    });
+    translate(declarations::declare, &ingress, &merged(own, world))
+}
+
+#[test]
+fn the_work_for_certificates_follows_their_number() {
+    let spent = |count: usize| {
+        let hosts: Vec<_> = (0..count).map(|index| format!("h{index}.test")).collect();
+        let rules: Value = hosts.iter().map(|host| rule(host, "/")).collect();
+        let tls: Value = hosts
+            .iter()
+            .map(|host| json!({ "hosts": [host], "secretName": "a" }))
+            .collect();
+        let world = json!({ "object secrets shop a": { "stringData": { "tls.crt": "PEM" } } });
+
+        let spec = json!({ "rules": rules, "tls": tls });
+        let declared = declare_ingress("web", &spec, &json!({ "options": { "like-nginx": true } }), world);
+        assert_eq!(declared.calls("crt_list_entry").len(), count);
+        declared.spent
+    };
+
+    assert!(spent(400) <= 11 * spent(40));
+}
+
+#[test]
+fn an_unreadable_secret_costs_only_its_certificate() {
+    let tls = ["broken", "gone", "valid"].map(|name| json!({ "hosts": [format!("{name}.test")], "secretName": name }));
+    let world = json!({
+        "object secrets shop broken": { "data": { "tls.crt": 1 } },
+        "object secrets shop valid": { "stringData": { "tls.crt": "PEM" } },
+    });
+
+    let declared = declare_ingress("web", &json!({ "tls": tls }), &json!({}), world);
+
+    assert_eq!(declared.reasons(), ["UnresolvedReference", "InvalidValue"]);
+    assert_eq!(declared.calls("crt_list_entry")[0].1["sni"], json!(["valid.test"]));
+}
+
+#[test]
+fn a_canary_finds_its_main_ingress_by_key() {
+    let spec = json!({ "rules": [rule("a.test", "/")] });
+    let summary = json!({ "options": { "canary": true } });
+    let mut world = json!({ "first _ingress-canary-paths shop a.test /": {
+        "name": "canary", "service": { "name": "web" }, "options": {}, "protection": {},
+    } });
+    let alone = declare_ingress("canary", &spec, &summary, world.clone());
+    assert_eq!(alone.reasons(), ["UnresolvedReference"]);
+
+    world["keys _ingress-index-requests shop"] = json!([["shop", "main-paths"]]);
+    let main = json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": spec });
+    translate(neighbours::publish, &main, &world).publish(&mut world);
+    let declared = declare_ingress("canary", &spec, &summary, world);
+
+    assert!(declared.has_succeeded && declared.reasons().is_empty());
+    assert!(!declared.lookups.iter().any(|lookup| lookup.starts_with("objects ")));
+}
+
+#[test]
+fn the_canaries_of_a_host_are_one_fact() {
+    let marked = translate(canary::mark_host, &json!(["shop", "a.test"]), &json!({}));
+
+    assert_eq!(marked.emitted("ingress-hosts"), ["canary"]);
+}
+
+#[test]
+fn an_ingress_that_a_foreign_key_closes_does_not_conflict_with_itself() {
+    let annotations = json!({ "nginx.org/basic-auth-secret": "users" });
+    let metadata = json!({ "namespace": "shop", "name": "web", "annotations": annotations });
+    let ingress = json!({ "metadata": metadata, "spec": { "rules": [rule("a.test", "/")] } });
+    let world = json!({ "setting untrusted_tenants": false, "first ingress-options shop web": {} });
+
+    let mut entries = translate(declarations::declare, &ingress, &world).entries();
+    entries.retain(|entry| entry.starts_with("path-prefix.map "));
+    entries.dedup();
+
+    assert_eq!(entries, ["path-prefix.map a.test/ haptic-closed|shop/web"]);
 }
 
 #[test]

@@ -3,18 +3,21 @@
 pub(crate) mod callbacks;
 mod calls;
 mod collection;
+mod decisions;
 mod finding;
 mod fuel;
-mod lookups;
 mod objects;
 pub(crate) mod policies;
-mod settings;
-#[cfg(test)]
+mod resources;
+pub(crate) mod settings;
+mod templates;
+#[cfg(any(test, feature = "fuzzing"))]
+#[cfg_attr(not(test), expect(dead_code, reason = "a fuzzer checks no result"))]
 pub(crate) mod testing;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_model::translation::{Aborted, Lookup, TranslationError, TranslationHost};
+use haptic_model::translation::{Aborted, TranslationError, TranslationHost};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
@@ -22,17 +25,19 @@ pub(crate) use calls::{PartLabel, Phase};
 pub(crate) use collection::{Collection, KeyPart};
 pub(crate) use finding::{Detail, FIX_ANNOTATION, Finding, Reason, annotation_field};
 pub(crate) use fuel::copy_steps;
-pub(crate) use lookups::{Authority, Certificate, KeyPair, Query, Revocations};
-pub(crate) use objects::{Metadata, controller_key_name, to_text, without_nulls};
+pub(crate) use objects::{Metadata, Parsed, controller_key_name, to_text, without_nulls};
+pub(crate) use resources::Resource;
+pub(crate) use settings::Setting;
+
+use crate::secrets::DeclaredCertificates;
 
 /// One run of a function in a unit.
 ///
-/// Once the unit has failed, declarations have no effect and lookups find nothing. The function's result is then
-/// discarded, so only the methods that return a [`Result`] stop it early.
+/// Once the unit has failed, declarations have no effect and lookups fail. The function's result is then discarded, so
+/// only the methods that return a [`Result`] stop it early.
 pub(crate) struct Translation<'a> {
-    host: &'a mut dyn TranslationHost,
-    /// The results of the lookups that declare something or report a finding, which must happen only once.
-    results: HashMap<Lookup, Value>,
+    pub(crate) host: &'a mut dyn TranslationHost,
+    pub(crate) certificates: DeclaredCertificates,
     /// The findings so far.
     findings: Vec<Finding>,
     /// The paths of the fields that set the object's options, by option.
@@ -87,6 +92,14 @@ pub(crate) fn decode<T: DeserializeOwned>(text: &str) -> std::result::Result<T, 
     })
 }
 
+/// Parses a part of a Kubernetes object or a setting, in which a null field is not set.
+pub(crate) fn decode_set_fields<T: DeserializeOwned>(text: &str) -> std::result::Result<T, String> {
+    if text.contains(":null") {
+        return parse(&without_nulls(decode(text)?));
+    }
+    decode(text)
+}
+
 /// Removes duplicates, ignoring case. The first occurrence stays.
 pub(crate) fn distinct(mut texts: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
@@ -108,7 +121,7 @@ impl<'a> Translation<'a> {
     fn new(host: &'a mut dyn TranslationHost) -> Self {
         Self {
             host,
-            results: HashMap::new(),
+            certificates: DeclaredCertificates::default(),
             findings: Vec::new(),
             option_fields: BTreeMap::new(),
         }
@@ -122,10 +135,10 @@ impl<'a> Translation<'a> {
 
     /// Fails the unit, or the innermost part.
     fn stop(&mut self, stop: Stop) -> Aborted {
-        if let Stop::Failed(finding) = stop {
-            self.fail(&finding);
+        match stop {
+            Stop::Failed(finding) => self.host.fail(&finding.to_notice()),
+            Stop::Aborted => Aborted,
         }
-        Aborted
     }
 }
 

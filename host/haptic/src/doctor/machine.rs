@@ -137,7 +137,7 @@ fn check_engine(binary: &HaproxyBinary, report: &mut Report) {
         ),
         Some(reason) => report.fail(
             "request engine",
-            format!("HAProxy cannot load the module, which annotations and Gateway API need: {reason}"),
+            format!("HAProxy cannot load the module, which the bundled routing needs: {reason}"),
             "use an HAProxy that exports Lua 5.4 and runs with a glibc at least as new as haptic's, and mount /proc",
         ),
     }

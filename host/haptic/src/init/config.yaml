@@ -10,7 +10,7 @@ spec:
     - {name: base, bundled: true}
     - {name: ssl, bundled: true}
     - {name: ingress, bundled: true}
-    # This adds the remaining haptic.rs/ annotations, and RoutePolicies.
+    # The haptic.rs/ annotations and RoutePolicies. `ingress` would load this library too.
     - {name: annotations, bundled: true}
   extraContext:
     # Remove this line to accept connections from other machines.

@@ -21,7 +21,7 @@ pub(super) async fn log(overview: Overview, stop: CancellationToken) {
         // The last pass covers a run that is shorter than the interval.
         let is_last = stop.run_until_cancelled(sleep(interval)).await.is_none();
         let ignored = block_in_place(|| {
-            overview.explain(|pipeline, _| tracker.update(pipeline.renderer, pipeline.snapshot, pipeline.rendered))
+            overview.explain(|pipeline| tracker.update(pipeline.renderer, pipeline.snapshot, pipeline.rendered))
         });
         let ignored = ignored.unwrap_or_default();
         let (listed, others) = ignored.split_at(ignored.len().min(MAX_LISTED));

@@ -7,7 +7,9 @@ use std::{
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use crate::{BindRecord, Declarations, Digest, FilePath, FileSet, Finding, ObjectRef, Plan, SharedList};
+use crate::{
+    BindRecord, Declarations, Digest, FilePath, FileSet, Finding, ObjectRef, Plan, SharedList, translation::Report,
+};
 
 /// One immutable output of the pipeline: files, plan, source map and findings.
 #[derive(Clone, Debug)]
@@ -26,6 +28,8 @@ pub struct Rendered {
     /// `None` if this was not rendered from templates.
     pub owners: Option<Arc<dyn OutputOwners>>,
     pub modules: RequestModules,
+    /// What the translator has computed for the command that renders.
+    pub reports: Vec<Report>,
 }
 
 /// The modules of all loaded request plugins, by the digest with which the files of request checks name them.

@@ -88,7 +88,7 @@ pub fn decode(text: &str) -> Option<String> {
     percent_decode_str(text).decode_utf8().ok().map(String::from)
 }
 
-/// Returns the path as the `normalize-uri` rules of the library `base` write it.
+/// Returns the path as HAProxy's `normalize-uri` rules write it.
 pub fn normalize_path(path: &str) -> String {
     let decoded = rewrite_escapes(path, |byte| Some(encode_byte(byte, is_unreserved(byte))));
     String::from_utf8_lossy(&resolve_segments(decoded.as_bytes())).into_owned()

@@ -12,7 +12,6 @@
 //! | `access` | An invalid or unsupported value closes the routes. |
 //! | `harmless` | The values of an `access` key that request nothing |
 //! | `service` | The key is also read from the Service. `only` means that it is never read from the Ingress. |
-//! | `basic` | The library `ingress` reads the key and reports its errors. |
 //!
 //! An approximated key also needs a row in `host/cli/migrate/src/difference/table.yaml`.
 
@@ -37,7 +36,6 @@ pub struct Key {
     pub max: Option<u64>,
     pub harmless: Vec<String>,
     pub access: bool,
-    pub basic: bool,
     pub service: Value,
 }
 

@@ -17,8 +17,6 @@ pub struct NativeKey {
     pub max: Option<u64>,
     /// Whether an invalid value closes the routes.
     pub access: bool,
-    /// Whether the library `ingress` reads the key itself and reports its errors.
-    pub basic: bool,
     /// Whether a new value may need a reload.
     pub reload: bool,
 }
@@ -50,7 +48,6 @@ impl NativeKey {
             min: 0,
             max: None,
             access: false,
-            basic: false,
             reload: false,
         }
     }
@@ -84,10 +81,6 @@ impl NativeKey {
 
     pub(crate) const fn closes_if_invalid(self) -> Self {
         Self { access: true, ..self }
-    }
-
-    pub(crate) const fn basic(self) -> Self {
-        Self { basic: true, ..self }
     }
 
     pub(crate) const fn may_reload(self) -> Self {

@@ -11,11 +11,11 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
-    options::{Options, Product, RouteForm, Scenario, Task},
+    options::{Options, Product, Scenario, Task},
     probe::Probe,
     proxy,
     testbed::Testbed,
-    workload::{Change, Workload},
+    workload::Change,
 };
 use crate::stats::{self, Samples, format_duration};
 
@@ -87,11 +87,11 @@ pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options:
     let reloads_before = probe.reloads().await?;
     let cpu_before = probe.cpu_time();
     let own_cpu_before = usage::cpu_time(controller)?.own;
-    let load = probe.network.load(&Workload::targets());
+    let load = probe.network.load(&workload.targets());
     let http_routes = workload.http_routes();
     let mut changes = BTreeMap::new();
     for kind in ChangeKind::ALL {
-        if kind == ChangeKind::Certificate && scenario.form != RouteForm::TlsIngress {
+        if kind == ChangeKind::Certificate && !scenario.form.has_certificates() {
             continue;
         }
         // The changes are spread over all routes.

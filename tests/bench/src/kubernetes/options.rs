@@ -4,6 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use anyhow::Result;
 
+use super::listener_sets::ROUTES_PER_SET;
 use crate::{
     arguments::{Arguments, path_in},
     report::thousands,
@@ -24,11 +25,13 @@ scenarios:
   large              the same among many
   large-validator    the same with those rules
   large-baseline     the same with the previous release
+  listenersets       changes among ListenerSets with a certificate and 16 HTTPRoutes each
   targets            all except traefik and httproute; the default
 
 options:
   --routes=N         [default: 2000]
   --large-routes=N   routes of large and large-baseline [default: 20000]
+  --listener-sets=N  ListenerSets of listenersets [default: 2500]
   --changes=N        changes of each kind [default: 40; at most 5 for traefik]
   --aftermath=N      seconds after the last change in which tls and tls-baseline still count CPU time [default: 32]
   --page=FILE        replace the tables in FILE";
@@ -87,9 +90,16 @@ pub(super) enum RouteForm {
     PlainIngress,
     TlsIngress,
     HttpRoute,
+    /// HTTPRoutes on the HTTPS listeners of ListenerSets.
+    ListenerSet,
 }
 
-fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 12] {
+/// Returns the number of routes that `--listener-sets` selects.
+pub(super) fn listener_set_routes(arguments: &mut Arguments) -> Result<usize> {
+    Ok(arguments.number("--listener-sets", 2_500, 1)? * ROUTES_PER_SET)
+}
+
+fn scenarios(routes: usize, large_routes: usize, set_routes: usize, changes: usize) -> [Scenario; 13] {
     let task = Task::Changes;
     let product = Product::Haptic;
     let form = RouteForm::PlainIngress;
@@ -169,6 +179,12 @@ fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 1
             product: Product::Baseline,
             ..large
         },
+        Scenario {
+            name: "listenersets",
+            form: RouteForm::ListenerSet,
+            routes: set_routes,
+            ..plain
+        },
     ]
 }
 
@@ -180,6 +196,7 @@ impl Options {
         let mut scenarios = Vec::from(scenarios(
             arguments.number("--routes", 2_000, MIN_ROUTES)?,
             arguments.number("--large-routes", 20_000, MIN_ROUTES)?,
+            listener_set_routes(&mut arguments)?,
             arguments.number("--changes", 40, 1)?,
         ));
         let named = arguments
@@ -212,14 +229,30 @@ impl Options {
     }
 }
 
+// === impl RouteForm ===
+
+impl RouteForm {
+    pub(super) fn uses_gateway(self) -> bool {
+        matches!(self, Self::HttpRoute | Self::ListenerSet)
+    }
+
+    pub(super) fn has_certificates(self) -> bool {
+        matches!(self, Self::TlsIngress | Self::ListenerSet)
+    }
+}
+
 // === impl Scenario ===
 
 impl Scenario {
     pub(super) fn label(&self) -> String {
         let form = match self.form {
-            RouteForm::PlainIngress => "Ingresses",
-            RouteForm::TlsIngress => "Ingresses with a certificate each",
-            RouteForm::HttpRoute => "HTTPRoutes",
+            RouteForm::PlainIngress => "Ingresses".to_owned(),
+            RouteForm::TlsIngress => "Ingresses with a certificate each".to_owned(),
+            RouteForm::HttpRoute => "HTTPRoutes".to_owned(),
+            RouteForm::ListenerSet => {
+                let sets = thousands((self.routes / ROUTES_PER_SET) as u128);
+                format!("HTTPRoutes on {sets} ListenerSets with a certificate each")
+            }
         };
         let variant = match self.product {
             Product::Haptic if self.validator => ", with five route rules",

@@ -8,11 +8,15 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
     Scrape,
-    cluster::{TestEnv, stack::HTTP},
+    cluster::{
+        TestEnv,
+        stack::{HTTP, HTTPS},
+    },
 };
 use tokio::time::sleep;
 
 use super::{
+    listener_sets,
     options::{Product, RouteForm, Scenario},
     proxy::Proxy,
     workload::{Change, GATEWAY_PORT, Workload},
@@ -43,10 +47,15 @@ pub(super) struct Probe<'a> {
 
 impl<'a> Probe<'a> {
     pub(super) fn new(env: &'a TestEnv, proxy: Proxy, scenario: &Scenario) -> Result<Self> {
-        let port = if scenario.form == RouteForm::HttpRoute {
+        let port = if scenario.form.uses_gateway() {
             GATEWAY_PORT
         } else {
             HTTP
+        };
+        let https_port = if scenario.form == RouteForm::ListenerSet {
+            listener_sets::PORT
+        } else {
+            HTTPS
         };
         let address = SocketAddr::new(proxy.server.pod.ip.context("the pod has no IP address")?, port);
         let network = PodNetwork::enter(proxy.server.pid, address)?;
@@ -54,7 +63,7 @@ impl<'a> Probe<'a> {
             env,
             product: scenario.product,
             proxy,
-            client: network.client()?,
+            client: network.client(https_port)?,
             network,
         })
     }

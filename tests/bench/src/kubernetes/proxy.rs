@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::{task::block_in_place, time::sleep};
 
 use super::{
-    options::{Options, Product, RouteForm, Scenario},
+    options::{Options, Product, Scenario},
     testbed::Testbed,
 };
 
@@ -28,6 +28,7 @@ const HAPROXIES: &str = "app.kubernetes.io/component=haproxy";
 const TRAEFIK: &str = "app=traefik";
 /// The chart's memory limits are too low for more routes than this.
 const DEFAULT_LIMITS_ROUTES: usize = 5_000;
+const ROUTES_PER_GIB: usize = 10_000;
 const WEBHOOK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A product whose pods are ready. Traefik is its own controller.
@@ -118,13 +119,14 @@ fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> R
     if scenario.validator {
         values["routeRules"] = route_rules();
     }
-    if scenario.form == RouteForm::HttpRoute {
+    if scenario.form.uses_gateway() {
         // Without a Service, the listener binds its own port.
         values["gateway"] = json!({ "enabled": true, "service": { "enabled": false } });
     }
     if scenario.routes > DEFAULT_LIMITS_ROUTES {
+        let memory = format!("{}Gi", scenario.routes.div_ceil(ROUTES_PER_GIB).max(2));
         for component in ["controller", "haproxy"] {
-            values[component]["resources"] = json!({ "limits": { "memory": "2Gi" } });
+            values[component]["resources"] = json!({ "limits": { "memory": memory } });
         }
     }
     let directory = tempfile::tempdir().context("creating a temporary directory")?;

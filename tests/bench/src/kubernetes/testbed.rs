@@ -11,7 +11,7 @@ use serde_json::{Map, json};
 use super::{
     options::{Options, RouteForm, Scenario},
     proxy::{self, BASELINE_REGISTRY},
-    workload::{GATEWAY, GATEWAY_PORT, Workload},
+    workload::{Workload, gateway},
 };
 
 pub(super) struct Testbed {
@@ -40,7 +40,7 @@ impl Testbed {
         let env = TestEnv::open_with("bench", images, &[]).await?;
         let helm = Helm::four()?.with_cluster(env.cluster().kubeconfig());
         install_crds(&helm, &env, &chart("haptic-crds")).await?;
-        if form == RouteForm::HttpRoute {
+        if form.uses_gateway() {
             create_gateway(&env).await?;
         }
         let workload = Workload::start(&env, form).await?;
@@ -91,16 +91,5 @@ async fn create_gateway(env: &TestEnv) -> Result<()> {
     env.cluster()
         .kubectl(&["wait", "--for=condition=Established", "crd", "--all"])
         .await?;
-    let gateway = json!({
-        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
-        "metadata": { "name": GATEWAY, "namespace": env.shop() },
-        "spec": {
-            "gatewayClassName": "haptic",
-            "listeners": [{
-                "name": "http", "protocol": "HTTP", "port": GATEWAY_PORT,
-                "allowedRoutes": { "namespaces": { "from": "All" } },
-            }],
-        },
-    });
-    env.objects.apply(&gateway).await.map(|_| ())
+    env.objects.apply(&gateway(env.shop())).await.map(|_| ())
 }

@@ -7,11 +7,16 @@ use haptic_e2e::{
 };
 use serde_json::{Value, json};
 
-use super::options::{RouteForm, Scenario, Task};
+use super::{
+    listener_sets::{self, ListenerSet, ROUTES_PER_SET},
+    options::{RouteForm, Scenario, Task},
+};
 use crate::pod_network::Expected;
 
 pub(super) const GATEWAY: &str = "edge";
 pub(super) const GATEWAY_PORT: u16 = 9080;
+/// The routes that get the load. As an Ingress, the last one has annotations.
+pub(super) const LOAD_ROUTES: [usize; 3] = [1, 2, 3];
 /// Each route uses all but one of the pods, so that an endpoint change can bring in a pod that did not serve it.
 const PODS: usize = 4;
 /// The routes are spread over this many namespaces. For each Service without a selector, Kubernetes' controller manager
@@ -42,7 +47,7 @@ struct Pod {
 struct ServiceState {
     /// The index of the pod that is not an endpoint.
     unused_pod: usize,
-    /// The route's certificate in DER, if it has one.
+    /// The route's certificate in DER, if it has one. The first route of a ListenerSet has that of all its routes.
     certificate: Option<Vec<u8>>,
 }
 
@@ -116,6 +121,10 @@ impl Workload {
                 if self.form == RouteForm::TlsIngress {
                     objects.push(self.renew_certificate(env, number)?.object);
                 }
+                if self.form == RouteForm::ListenerSet && number.is_multiple_of(ROUTES_PER_SET) {
+                    objects.push(self.renew_certificate(env, number)?.object);
+                    objects.push(ListenerSet::from_route(number).object(env.shop()));
+                }
             }
             if number < scenario.routes {
                 objects.push(self.new_route(env, number).object);
@@ -145,15 +154,19 @@ impl Workload {
     /// Returns the routes that serve plain HTTP. Endpoint changes use these, so that all scenarios poll in the same way.
     /// They are sorted by namespace, like the backends in `haproxy.cfg`.
     pub(super) fn http_routes(&self) -> Vec<usize> {
-        let mut routes: Vec<_> = (0..self.routes).filter(|number| !may_redirect(*number)).collect();
+        let serves_http = |number: &usize| match self.form {
+            RouteForm::ListenerSet => listener_sets::serves_http(*number),
+            _ => !may_redirect(*number),
+        };
+        let mut routes: Vec<_> = (0..self.routes).filter(serves_http).collect();
         routes.sort_by_cached_key(|number| namespace(*number));
         routes
     }
 
-    /// Returns the targets of the load. The last one has annotations.
-    pub(super) fn targets() -> [Target; 3] {
-        [1, 2, 3].map(|number| Target {
-            host: host(number),
+    /// Returns the targets of the load.
+    pub(super) fn targets(&self) -> [Target; 3] {
+        LOAD_ROUTES.map(|number| Target {
+            host: self.host(number),
             served_by: "web-".to_owned(),
         })
     }
@@ -161,7 +174,7 @@ impl Workload {
     /// Returns the Ingress or HTTPRoute of a route.
     pub(super) fn new_route(&self, env: &TestEnv, number: usize) -> Change {
         let name = name(number);
-        let host = host(number);
+        let host = self.host(number);
         let [.., mut object] = template(env, number);
         // The route validator admits a route without a login only with this label.
         object["metadata"]["labels"] = json!({ "example.com/public": "true" });
@@ -170,14 +183,9 @@ impl Workload {
             object["spec"]["tls"] = json!([{ "hosts": [host], "secretName": name }]);
         }
         if self.form == RouteForm::HttpRoute {
-            object = json!({
-                "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
-                "metadata": { "name": name, "namespace": namespace(number) },
-                "spec": {
-                    "parentRefs": [{ "name": GATEWAY, "namespace": env.shop() }], "hostnames": [host],
-                    "rules": [{ "backendRefs": [{ "name": name, "port": 80 }] }],
-                },
-            });
+            object = http_route(number, &host, &[json!({ "name": GATEWAY, "namespace": env.shop() })]);
+        } else if self.form == RouteForm::ListenerSet {
+            object = listener_sets::http_route(number, env.shop());
         } else if number.is_multiple_of(3) {
             object["metadata"]["annotations"] = json!({
                 "haptic.rs/max-body-size": "8m",
@@ -186,7 +194,7 @@ impl Workload {
                 "haptic.rs/https-redirect": (is_tls && may_redirect(number)).to_string(),
             });
         }
-        let expected = self.services[number]
+        let expected = self.services[self.certificate_owner(number)]
             .certificate
             .clone()
             .map_or(Expected::AnyPod, Expected::Certificate);
@@ -200,20 +208,29 @@ impl Workload {
         let expected = Expected::Pod(self.pods[added].name.clone());
         Change {
             object: self.slice(env, number),
-            host: host(number),
+            host: self.host(number),
             expected,
         }
     }
 
     pub(super) fn renew_certificate(&mut self, env: &TestEnv, number: usize) -> Result<Change> {
-        let host = host(number);
-        let certificate = Certificate::issue(&host)?;
+        let host = self.host(number);
+        let (subject, name, namespace) = if self.form == RouteForm::ListenerSet {
+            let set = ListenerSet::from_route(number);
+            (set.hostname(), set.name(), set.namespace())
+        } else {
+            (host.clone(), name(number), namespace(number))
+        };
+
+        let certificate = Certificate::issue(&subject)?;
         let mut object = env
-            .manifest(&certificate.manifest(&name(number)))?
+            .manifest(&certificate.manifest(&name))?
             .pop()
             .context("the manifest is empty")?;
-        object["metadata"]["namespace"] = namespace(number).into();
-        self.services[number].certificate = Some(certificate.der.to_vec());
+        object["metadata"]["namespace"] = namespace.into();
+
+        let owner = self.certificate_owner(number);
+        self.services[owner].certificate = Some(certificate.der.to_vec());
         Ok(Change {
             object,
             host,
@@ -221,12 +238,23 @@ impl Workload {
         })
     }
 
-    fn kind(&self) -> Kind {
-        if self.form == RouteForm::HttpRoute {
-            HTTP_ROUTE
-        } else {
-            INGRESS
+    /// Returns the route whose state has the certificate of this one.
+    fn certificate_owner(&self, number: usize) -> usize {
+        match self.form {
+            RouteForm::ListenerSet => number - number % ROUTES_PER_SET,
+            _ => number,
         }
+    }
+
+    fn host(&self, number: usize) -> String {
+        match self.form {
+            RouteForm::ListenerSet => listener_sets::host(number),
+            _ => host(number),
+        }
+    }
+
+    fn kind(&self) -> Kind {
+        if self.form.uses_gateway() { HTTP_ROUTE } else { INGRESS }
     }
 
     fn slice(&self, env: &TestEnv, number: usize) -> Value {
@@ -236,17 +264,44 @@ impl Workload {
             .iter()
             .enumerate()
             .filter(|(index, _)| *index != self.services[number].unused_pod);
-        // Each route has its own pod names, as in a real cluster. Equal ones would share memory.
-        let endpoint = |(_, pod): (usize, &Pod)| {
-            json!({
-                "addresses": [pod.address],
-                "conditions": { "ready": true, "serving": true, "terminating": false },
-                "targetRef": { "kind": "Pod", "namespace": namespace(number), "name": format!("{}-{number}", pod.name) },
-            })
-        };
-        slice["endpoints"] = pods.map(endpoint).collect();
+        slice["endpoints"] = pods.map(|(_, pod)| endpoint(number, &pod.name, &pod.address)).collect();
         slice
     }
+}
+
+pub(super) fn gateway(namespace: &str) -> Value {
+    json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
+        "metadata": { "name": GATEWAY, "namespace": namespace },
+        "spec": {
+            "gatewayClassName": "haptic",
+            "allowedListeners": { "namespaces": { "from": "All" } },
+            "listeners": [{
+                "name": "http", "protocol": "HTTP", "port": GATEWAY_PORT,
+                "allowedRoutes": { "namespaces": { "from": "All" } },
+            }],
+        },
+    })
+}
+
+pub(super) fn http_route(number: usize, host: &str, parents: &[Value]) -> Value {
+    json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
+        "metadata": { "name": name(number), "namespace": namespace(number) },
+        "spec": {
+            "parentRefs": parents, "hostnames": [host],
+            "rules": [{ "backendRefs": [{ "name": name(number), "port": 80 }] }],
+        },
+    })
+}
+
+pub(super) fn endpoint(number: usize, pod: &str, address: &str) -> Value {
+    // Each route has its own pod names, as in a real cluster. Equal ones would share memory.
+    json!({
+        "addresses": [address],
+        "conditions": { "ready": true, "serving": true, "terminating": false },
+        "targetRef": { "kind": "Pod", "namespace": namespace(number), "name": format!("{pod}-{number}") },
+    })
 }
 
 /// Returns whether the route redirects to HTTPS if it has a certificate, as half of the annotated routes do.
@@ -265,11 +320,11 @@ fn template(env: &TestEnv, number: usize) -> [Value; 3] {
     )
 }
 
-fn name(number: usize) -> String {
+pub(super) fn name(number: usize) -> String {
     format!("route-{number}")
 }
 
-fn namespace(number: usize) -> String {
+pub(super) fn namespace(number: usize) -> String {
     // With this stride, a few consecutive routes are already spread over the sorted namespaces.
     format!("team-{:02}", number * 37 % NAMESPACES)
 }

@@ -281,37 +281,6 @@ cases:
     findings: [RouteClosed]
     requests: [{path: /admin, expect: 403}, {expect: {backend: other}}]
 
-  - name: routes-without-the-library
-    without: &without [ingress-nginx, haproxytech, haproxy-ingress, nginx, annotations, annotation-routes, route-access, route-rules, route-policies]
-    gateway: {}
-    routes:
-      - {rules: [{name: admin, path: /admin}, {path: /filter, policy: policy-1}]}
-      - {rules: [{path: /external, filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: login, port: 9000}, http: {}}}]}]}
-      - *open
-    policies: [{targets: [HTTPRoute/route-1/admin, Gateway/edge/https], allowList: [<net>.7]}]
-    findings: [RouteClosed, InvalidValue annotations, UnsupportedValue ExternalAuth]
-    statuses: {haptic_routepolicies/policy-1: {HTTPRoute/route-1/admin: Accepted=False, Gateway/edge/https: Accepted=False}}
-    reload: true
-    requests:
-      - {path: [/admin, /x/..%2Fadmin, /filter], scheme: http, expect: 403}
-      - {path: /external, scheme: http, expect: {status: {401: [0, 1], 403: [0, 1], 500: [0, 1]}, backend: none}}
-      - {scheme: https, expect: 403}
-      - {scheme: http, expect: {backend: other}}
-
-  - name: ingress-without-the-library
-    without: *without
-    ingresses:
-      - {paths: [/admin]}
-      - {paths: [/named], annotations: {haptic.rs/route-policy: policy-1}}
-      - {paths: [/missing], annotations: {haptic.rs/route-policy: absent}}
-      - {service: other}
-    policies: [{targets: [Ingress/ingress-1], allowList: [<net>.7]}]
-    findings: [RouteClosed, InvalidValue]
-    reload: true
-    requests:
-      - {path: [/admin, /named, /missing], expect: 403}
-      - {path: /, expect: {backend: other}}
-
   - name: misplaced-keys-of-routes
     service_annotations: {canary: {haptic.rs/allow-list: 192.0.2.0/24}}
     routes:

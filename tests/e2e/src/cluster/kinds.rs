@@ -63,7 +63,7 @@ pub const VALIDATING_WEBHOOK_CONFIGURATION: Kind = cluster_kind(
     "validatingwebhookconfigurations",
 );
 
-const ALL: [Kind; 34] = [
+const ALL: [Kind; 35] = [
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,
     CONFIG_MAP,
@@ -88,6 +88,7 @@ const ALL: [Kind; 34] = [
         "horizontalpodautoscalers",
     ),
     LEASE,
+    namespaced_kind("gateway.networking.k8s.io", "v1", "ListenerSet", "listenersets"),
     NAMESPACE,
     namespaced_kind("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies"),
     NODE,

@@ -261,19 +261,16 @@ fn both_charts_pass_lint_with_both_helm_versions() -> Result<()> {
 #[ignore = "make test-cluster"]
 fn values_select_the_annotation_libraries_and_their_plugin() -> Result<()> {
     let native = "routing route-policies route-access route-rules annotation-routes annotations";
+    let all = format!("base ssl ingress {native}");
     let nginx = format!("base ingress {native} ingress-nginx");
     let helm = Helm::four()?;
     for (values, libraries, plugins) in [
-        ("nativeAnnotations=false", "base ssl ingress", "error-file"),
-        ("config.haproxyConfig.template=global", "base ssl ingress", "error-file"),
+        ("nativeAnnotations=false", all.as_str(), "error-file"),
+        ("config.haproxyConfig.template=global", &all, "error-file"),
+        ("libraries={base,routing}", "base routing ingress", "error-file"),
         (
             "config.libraryRefs[0].name=annotations",
             "base ssl ingress annotations",
-            "error-file",
-        ),
-        (
-            "config.haproxyConfig.template=global,nativeAnnotations=true",
-            &format!("base ssl ingress {native}"),
             "error-file",
         ),
         (

@@ -133,14 +133,6 @@ const INVALID_VALUES: &[(&str, &[&str])] = &[
         "libraries={ingress,annotations}",
         &["libraries: `annotations`", "`base`"],
     ),
-    (
-        "nativeAnnotations=true,libraries={base}",
-        &["nativeAnnotations:", "`ingress`"],
-    ),
-    (
-        "nativeAnnotations=false,libraries={base,ingress,haproxytech}",
-        &["`haproxytech`", "nativeAnnotations"],
-    ),
     ("nativeAnnotations=auto", &["'/nativeAnnotations'"]),
     (
         "gateway.enabled=true,gateway.ports.first=8400",

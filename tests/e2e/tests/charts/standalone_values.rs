@@ -33,7 +33,7 @@ const VARIANTS: [&str; 10] = [
     "libraries: [base, ssl, ingress]",
     "nativeAnnotations: false",
     "config: {haproxyConfig: {template: global}}",
-    "{nativeAnnotations: true, config: {haproxyConfig: {template: global}}}",
+    "libraries: [base, ssl, routing]",
     "config: {libraryRefs: [{name: annotations}]}",
     "libraries: [metrics, routing, tcp, base, ingress]",
     "{libraries: [ingress-nginx, base, ingress], plugins: {nginx: {enabled: false}}}",

@@ -152,7 +152,7 @@ async fn denies_breaking_write_and_reports_the_reason() -> Result<()> {
         &webhook.kubectl(&["create"], std::slice::from_ref(&bad)).await?,
         &[
             &name,
-            "timeout-server is not valid",
+            "timeout-server has the invalid value",
             "next step: fix or remove the annotation",
         ],
     );

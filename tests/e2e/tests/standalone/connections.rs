@@ -34,7 +34,6 @@ on_haproxy!(early_responses:
 
 async fn early_responses(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    shop.add_libraries(&["annotations"])?;
     let pod = add_route(&shop, "early", &[]).await?;
     let guarded = [
         ingress(
@@ -98,7 +97,6 @@ on_haproxy!(half_closed_tunnels:
 
 async fn half_closed_tunnels(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    shop.add_libraries(&["annotations"])?;
     shop.configure(&json!({ "half_closed_seconds": 1 }))?;
     let pod = add_route(&shop, "socket", &[]).await?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;

@@ -1,5 +1,5 @@
-//! Compares the path normaliser with the `normalize-uri` rules of the library `base`. A path on which they disagree could
-//! bypass the access control of its route.
+//! Compares the path normaliser with HAProxy's `normalize-uri` rules, as an independent implementation. A path that it
+//! gets wrong could bypass the access control of its route.
 
 use std::{
     fs,
@@ -10,7 +10,6 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::builds;
-use haptic_test_support::repository;
 use route_model::text::normalize_path;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -19,7 +18,13 @@ use tokio::{
     time::timeout,
 };
 
-const SNIPPET: &str = "charts/library-sources/base/snippets/frontend/00-normalize-path.j2";
+const STEPS: [&str; 5] = [
+    "percent-decode-unreserved strict",
+    "percent-to-uppercase strict",
+    "path-merge-slashes",
+    "path-strip-dot",
+    "path-strip-dotdot full",
+];
 const SEGMENTS: [&str; 10] = ["", ".", "..", "a", "..a", "%2e", "%2E%2e", "%2f", "%7e", "%252e"];
 
 #[tokio::test]
@@ -27,7 +32,7 @@ const SEGMENTS: [&str; 10] = ["", ".", "..", "a", "..a", "%2e", "%2E%2e", "%2f",
 async fn haproxy_and_the_normaliser_agree_on_every_short_path() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let config = directory.path().join("haproxy.cfg");
-    fs::write(&config, echo_config()?)?;
+    fs::write(&config, echo_config())?;
 
     // HAProxy inherits the listener, so a request can connect before it has started.
     let socket = directory.path().join("http.sock");
@@ -47,21 +52,15 @@ async fn haproxy_and_the_normaliser_agree_on_every_short_path() -> Result<()> {
     Ok(())
 }
 
-/// Returns a configuration that applies the snippet's steps, and responds with the resulting path.
-fn echo_config() -> Result<String> {
-    let snippet = fs::read_to_string(repository().join(SNIPPET))?;
-    let steps = snippet
-        .lines()
-        .find_map(|line| line.strip_prefix("{% for step in ")?.strip_suffix(" %}"));
-    let steps: Vec<String> = serde_json::from_str(steps.context("the snippet has no list of steps")?)?;
-
+/// Returns a configuration that applies the steps, and responds with the resulting path.
+fn echo_config() -> String {
     let mut config = String::from("global\nexpose-experimental-directives\nmaxconn 10\n");
     config += "frontend echo\nmode http\ntimeout client 30s\nbind fd@0\n";
-    for step in steps {
+    for step in STEPS {
         config += &format!("http-request normalize-uri {step}\n");
     }
     config += "http-request return content-type text/plain lf-string %[path]\n";
-    Ok(config)
+    config
 }
 
 fn short_paths() -> Vec<String> {

@@ -1,6 +1,6 @@
 //! Compares the product with the sources of the generated references, which are mostly in `docs/reference/src`.
 
-mod basic_annotations;
+mod backend_annotations;
 mod environment;
 mod findings;
 mod functions;

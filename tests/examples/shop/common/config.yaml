@@ -17,7 +17,6 @@ spec:
       revision: "1"
     - name: ingress
       revision: "1"
-    - {name: annotations, bundled: true}
   plugins:
     - name: error-file
     - name: policy

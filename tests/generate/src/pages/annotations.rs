@@ -26,7 +26,6 @@ A key is supported, and works as in the controller that defines it, unless it ha
 | no-effect | The key has no meaning in HAProxy, and gets a warning. |
 | unsupported | The key is not implemented, and gets a finding. |
 | access | The key restricts access. If its value is invalid or it is unsupported, the routes of the Ingress answer 403. |
-| basic | The library `ingress` reads the key, so it also works without `annotations`. |
 | Service | The key is also read from the backend's Service, where it overrides the Ingress. |
 | Service only | The key is read from the Service, and not from the Ingress. |
 
@@ -128,7 +127,6 @@ fn marks(entry: &Value) -> String {
     let marks = [
         (class(entry) != "supported", class(entry)),
         (entry["access"] == true, "access"),
-        (entry["basic"] == true, "basic"),
         (entry["service"] == true, "Service"),
         (entry["service"] == "only", "Service only"),
     ];

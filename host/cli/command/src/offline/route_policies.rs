@@ -42,7 +42,7 @@ pub(super) fn check(objects: &Objects<'_>, findings: &mut Vec<Finding>) {
             added.extend(check_fields(object, &schema, reported));
             if !objects.is_watched(object) {
                 let message = "the configuration does not watch RoutePolicies, so the policy is not applied";
-                let hint = "load the current bundled libraries `ingress` and `annotations`";
+                let hint = "load the current bundled library `ingress`";
                 added.push(at(
                     object,
                     &[],

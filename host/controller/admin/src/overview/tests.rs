@@ -279,7 +279,7 @@ fn reports_rejection_before_first_configuration_is_active() {
     )]);
     let status = document(&overview);
     assert_eq!(status["config"]["refused"]["since"], "1970-01-01T00:01:00Z");
-    assert!(overview.explain(|_, _| ()).is_none(), "nothing is rendered");
+    assert!(overview.explain(|_| ()).is_none(), "nothing is rendered");
     overview.set_active(IterationInfo {
         number: 1,
         compiled: ActiveConfig::new(Arc::new(compile("global\n"))),
@@ -305,7 +305,7 @@ fn searches_deployed_render_not_failed_one() {
     let overview = overview(None);
     deployed(&overview, 1, "first\n", PodOutcome::Serving, 60);
     deployed(&overview, 2, "second\n", PodOutcome::Failed, 61);
-    let found = |text: &str| overview.explain(|explainer, _| explainer.lines(text).total).unwrap();
+    let found = |text: &str| overview.explain(|explainer| explainer.lines(text).total).unwrap();
     assert_eq!((found("first"), found("second")), (1, 0));
 }
 

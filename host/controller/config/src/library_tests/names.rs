@@ -61,8 +61,8 @@ fn a_library_cannot_take_a_private_name_in_either_order() {
 fn using_a_private_snippet_is_an_error() {
     for (name, text) in [
         ("_backend-rules", "{% include '_backend-rules' %}"),
-        ("_secrets", "{% from '_secrets' import read %}"),
-        ("_secrets", "{% set name = '_secrets' %}{% include name %}"),
+        ("_reasons", "{% from '_reasons' import set_reason %}"),
+        ("_reasons", "{% set name = '_reasons' %}{% include name %}"),
         (
             "ingress",
             "{% from 'ingress-classes' import each_ingress %}{{ each_ingress('ingress') }}",

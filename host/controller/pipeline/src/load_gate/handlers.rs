@@ -15,13 +15,21 @@ struct Selection {
     owner: String,
 }
 
-/// Returns an error for each plugin that, in each of its namespaces, cannot take over a check which `active` has.
-pub(super) fn broken_handlers(
+/// How the plugins of a candidate take over the checks of the active configuration.
+#[derive(Default)]
+pub(super) struct Takeover {
+    /// An error for each plugin that fails in each of its namespaces.
+    pub(super) errors: Vec<Finding>,
+    /// The namespaces in which a plugin fails.
+    pub(super) failing_tenants: BTreeSet<String>,
+}
+
+pub(super) fn test_takeover(
     candidate: &Candidate,
     checks: &dyn RequestChecks,
     rendered: &FileSet,
     active: &FileSet,
-) -> Vec<Finding> {
+) -> Takeover {
     let kept = plugin_checks(rendered);
     let mut errors = BTreeMap::new();
     let mut users = BTreeSet::new();
@@ -58,7 +66,10 @@ pub(super) fn broken_handlers(
             .at(source.file.clone(), source.line, 0);
         Some(finding.hint("fix the HAProxyPlugin, or change that object; the previous version stays active until then"))
     });
-    findings.collect()
+    Takeover {
+        errors: findings.collect(),
+        failing_tenants: failing_users.into_iter().map(|(_, tenant)| tenant).collect(),
+    }
 }
 
 fn plugin_checks(files: &FileSet) -> BTreeMap<Selection, Vec<CheckSpec>> {

@@ -76,11 +76,13 @@ struct RouteCounts {
     example: Option<String>,
 }
 
-/// Returns the errors for the objects that are served now, and that the candidate skips or closes.
+/// Returns the errors for the objects that are served now, and that the candidate skips or closes. It may close those
+/// of `failing_tenants`, whose policies do not fit a plugin that works for others.
 pub(super) fn check(
     candidate: RenderView<'_>,
     active: Option<&ActiveState>,
     request: &ConfigValidationRequest,
+    failing_tenants: &BTreeSet<String>,
 ) -> Vec<Finding> {
     let Some(active) = active else {
         return check_first(candidate.output);
@@ -106,7 +108,12 @@ pub(super) fn check(
     if !new_findings.is_empty() {
         losses.routes = count_routes(&lister, candidate);
         losses.closed.clone_from(&losses.routes);
-        losses.closed.retain(|_, counts| counts.closed > 0);
+        losses.closed.retain(|owner, counts| {
+            let is_at_fault = owner
+                .as_ref()
+                .is_some_and(|owner| failing_tenants.contains(&*owner.namespace));
+            counts.closed > 0 && !is_at_fault
+        });
     }
 
     if let Some(served) = &served {

@@ -121,7 +121,7 @@ fn backend_without_annotations_uses_the_preloaded_profile() {
         ingress("web", &rule("a.b", "/", "Prefix"))
     ));
     assert_eq!(empty.plan.profiles, full.plan.profiles);
-    assert_eq!(empty.plan.profiles.len(), 4);
+    assert_eq!(empty.plan.profiles.len(), 33);
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn malicious_objects_are_skipped_and_reported_without_injection() {
         "- {metadata: {name: evil, namespace: shop}, spec: {ingressClassName: haptic, rules: [{host: \"a\\nb\"}]}}\n"
             .to_owned(),
         annotated("request-header", "x\\n  http-request deny"),
-        annotated("backend-snippet", "http-request deny"),
+        annotated("backend-snippet", "retries 7"),
     ];
     for hostile in options.iter().chain(&objects) {
         let baseline = if options.contains(hostile) {
@@ -162,6 +162,15 @@ fn malicious_objects_are_skipped_and_reported_without_injection() {
         assert!(findings[0].contains("next step"), "{findings:?}");
         assert_eq!(text(&rendered, "haproxy.cfg"), *baseline, "{hostile}");
     }
+}
+
+#[test]
+fn a_restricting_snippet_closes_its_route_without_raw_text() {
+    let ingress = annotated("backend-snippet", "http-request deny");
+    let rendered = Fixture::libraries().render(&format!("{SHOP}ingresses:\n{ingress}"));
+
+    assert!(text(&rendered, "maps/path-exact.map").starts_with("evil.example/ haptic-closed"));
+    assert!(rendered.plan.backends.is_empty());
 }
 
 fn annotated(name: &str, value: &str) -> String {
@@ -355,7 +364,7 @@ fn unsupported_access_annotations_close_the_route_and_others_only_warn() {
         };
         let open = ("a.b/ shop_web_web_http\n".to_owned(), vec![Severity::Warning]);
         let expected = if closed {
-            ("a.b/ haptic-closed\n".to_owned(), vec![Severity::Error])
+            ("a.b/ haptic-closed|shop/web\n".to_owned(), vec![Severity::Error])
         } else {
             open.clone()
         };

@@ -4,9 +4,11 @@
 mod commits;
 mod dependencies;
 mod ingress;
+mod options;
 mod overrides;
 mod own_sections;
 mod routes;
+mod work;
 
 use std::{collections::BTreeMap, sync::Arc};
 

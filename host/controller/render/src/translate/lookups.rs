@@ -1,6 +1,4 @@
-//! The lookups of a translation. They use the functions that templates use, so the render tracks them as reads.
-
-use std::sync::Arc;
+//! The lookups of a plugin's translation. They use the functions that templates use, so the render tracks them as reads.
 
 use minijinja::{
     Error, ErrorKind, State, Value, context,
@@ -9,7 +7,6 @@ use minijinja::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    decisions::Decision,
     filters::dig,
     macro_result,
     resources::{Haproxy, Resources},
@@ -18,23 +15,18 @@ use crate::{
 };
 
 /// The fuel for a lookup, apart from the size of its result.
-const FUEL: u64 = 50;
+pub(super) const FUEL: u64 = 50;
 
 /// A kind of lookup, the name of a resource or collection, a key, and the path of the wanted field.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Query(
-    pub(super) String,
-    pub(super) String,
-    pub(super) Vec<Value>,
-    pub(super) Vec<Value>,
-);
+pub(super) struct Query(String, String, Vec<Value>, Vec<Value>);
 
 impl Query {
     pub(super) fn perform(&self, state: &mut State, nesting: usize) -> Result<Value, Error> {
         let Self(kind, name, key, path) = self;
         state.consume_fuel(FUEL)?;
         let resource = || Value::from_object(Resources).get_attr(name);
-        let collected = || values::collected(Arc::from(&**name), Rest(key.clone()));
+        let collected = || values::collected(name, Rest(key.clone()));
         let setting = |state: &State| {
             dig(
                 &dig(&state.lookup("extraContext").unwrap_or_default(), &[name.into()]),
@@ -42,16 +34,8 @@ impl Query {
             )
         };
         Ok(match kind.as_str() {
-            "object" | "object-keys" | "objects" if resource()?.is_undefined() => Value::from(()),
+            "object" | "objects" if resource()?.is_undefined() => Value::from(()),
             "object" => dig(&resource()?.call_method(state, "get_single", key)?, path),
-            "object-keys" => {
-                let map = dig(&resource()?.call_method(state, "get_single", key)?, path);
-                map.try_iter()
-                    .into_iter()
-                    .flatten()
-                    .filter(|_| map.kind() == ValueKind::Map)
-                    .collect()
-            }
             "objects" => resource()?
                 .call_method(state, "fetch", key)?
                 .try_iter()?
@@ -60,35 +44,8 @@ impl Query {
             "collected" => collected()?,
             "first" => dig(&collected()?.get_item_by_index(0)?, path),
             "count" => collected()?.len().into(),
-            "keys" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?,
-            "key-count" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?
-                .len()
-                .into(),
-            "recall" => with(|session| session.memo.history.newest.decisions.recall(name).cloned())?.into(),
-            "reservation" => with(|session| {
-                let memo = &session.memo;
-                let end = memo.history.newest.decisions.reservation_end(name, memo.now)?;
-                Some(jiff::Timestamp::from_second(end.0.try_into().ok()?).ok()?.to_string())
-            })?
-            .into(),
-            "predates-decisions" => with(|session| session.memo.history.newest.predates_decisions)?.into(),
-            "remains" => with(|session| {
-                let object = session.frame().object.clone()?;
-                let hosts = session.inputs.quarantined.remains.get(&object)?.clone();
-                session.frame().depends_on_quarantine = true;
-                Some(Value::from_iter(hosts))
-            })?
-            .into(),
-            "decide" => {
-                let value = key.first().and_then(Value::as_str).unwrap_or_default().into();
-                let decision = Decision {
-                    key: name.as_str().into(),
-                    value,
-                    is_vacant: key.get(1).is_some_and(Value::is_true),
-                };
-                with(|session| session.frame().decision = Some(Box::new(decision)))?;
-                Value::from(())
-            }
+            "keys" => values::collected_keys(name, Rest(key.clone()))?,
+            "key-count" => values::collected_keys(name, Rest(key.clone()))?.len().into(),
             "is-watched" => (!resource()?.is_undefined()).into(),
             "is-blank" => with(|session| session.names.is_blank(name))?.into(),
             "item-list" => {

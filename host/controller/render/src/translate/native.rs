@@ -1,26 +1,33 @@
 //! Runs a function of the native translator. It has no sandbox, so its work costs the unit's fuel, and a panic fails only
 //! the unit.
 
+mod collections;
+mod decisions;
+mod inputs;
+mod outputs;
+mod templates;
+mod tls_files;
+
 use std::{
-    collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
 };
 
 use haptic_model::{
     FindingCode, Severity,
-    translation::{Aborted, Action, Block, Lookup, TranslationError, TranslationHost, Translator},
+    translation::{Aborted, Block, ParsedSettings, TranslationError, TranslationHost, Translator},
 };
-use minijinja::{Error, State, Value};
-use serde::de::DeserializeOwned;
+use minijinja::{Error, State, Value, value::Serde};
 use serde_json::Value as Json;
 
-use super::{Call, actions, lookups::Query, write_json};
-use crate::session::safe;
+pub(crate) use self::outputs::reports;
+use super::{lookups::FUEL, write_json};
 use crate::{
     failure::Cause,
     fallback::OpenFallback,
     filters::METERED_BYTES_PER_FUEL,
     part::{self, OpenPart},
+    session::{safe, with},
 };
 
 /// The limit for a function's input, for its result, and for the result of a lookup.
@@ -34,6 +41,7 @@ struct Host<'a, 'template, 'env> {
     error: Option<Error>,
     /// What the function has printed.
     text: String,
+    parsed_settings: Arc<ParsedSettings>,
 }
 
 enum OpenBlock {
@@ -55,6 +63,7 @@ pub(super) fn run(
         blocks: Vec::new(),
         error: None,
         text: String::new(),
+        parsed_settings: with(|session| Arc::clone(&session.parsed_settings))?,
     };
     let result = catch_unwind(AssertUnwindSafe(|| translator.run(function, input, &mut host)));
     let output = match result {
@@ -85,7 +94,7 @@ pub(super) fn run(
 }
 
 /// Pays for reading or writing JSON of this size.
-pub(super) fn charge(state: &State, bytes: usize) -> Result<(), Error> {
+fn charge(state: &State, bytes: usize) -> Result<(), Error> {
     if bytes > MAX_JSON_BYTES {
         let message = format!("the object needs a value of {bytes} bytes, over the limit of {MAX_JSON_BYTES}");
         return Err(Cause::data(FindingCode::InvalidValue, message)
@@ -96,7 +105,7 @@ pub(super) fn charge(state: &State, bytes: usize) -> Result<(), Error> {
 }
 
 /// Estimates the size of a value as JSON.
-pub(super) fn size(value: &Json) -> usize {
+fn size(value: &Json) -> usize {
     let content = match value {
         Json::String(text) => text.len(),
         Json::Array(items) => items.iter().map(size).sum(),
@@ -106,8 +115,31 @@ pub(super) fn size(value: &Json) -> usize {
     VALUE_BYTES + content
 }
 
-pub(super) fn convert<T: DeserializeOwned>(value: &Json) -> Result<T, Error> {
-    T::deserialize(value).map_err(|error| Cause::usage(format!("the translator has passed {error}")).into())
+/// Converts an argument of the translator, and pays for it.
+fn from_json(state: &State, value: &Json) -> Result<Value, Error> {
+    charge(state, size(value))?;
+    Ok(Value::from(Serde(value)))
+}
+
+/// Converts a result for the translator, and pays for it. None has no text.
+fn to_json(state: &State, value: &Value) -> Result<Option<String>, Error> {
+    if value.is_none() || value.is_undefined() {
+        return Ok(None);
+    }
+
+    let text = json_text(value)?;
+    charge(state, text.len())?;
+    Ok(Some(text))
+}
+
+fn json_text(value: &Value) -> Result<String, Error> {
+    let mut text = Vec::with_capacity(256);
+    write_json(value, &mut text, 0)?;
+    Ok(String::from_utf8(text).expect("JSON is UTF-8"))
+}
+
+fn variable(state: &State, name: &str) -> Value {
+    state.lookup(name).unwrap_or_default()
 }
 
 // === impl Host ===
@@ -122,6 +154,21 @@ impl Host<'_, '_, '_> {
             self.error = Some(error);
             Aborted
         })
+    }
+
+    /// Runs a step that has a price, apart from the size of its result.
+    fn look_up<T>(&mut self, step: impl FnOnce(&mut State) -> Result<T, Error>) -> Result<T, Aborted> {
+        self.attempt(|state| {
+            state.consume_fuel(FUEL)?;
+            step(state)
+        })
+    }
+
+    /// Runs a step whose result is the text that it prints.
+    fn print(&mut self, step: impl FnOnce(&mut State) -> Result<Value, Error>) -> Result<(), Aborted> {
+        let printed = self.attempt(step)?;
+        self.text.push_str(printed.as_str().unwrap_or_default());
+        Ok(())
     }
 
     /// Closes the blocks that are still open, and returns the first error.
@@ -141,42 +188,6 @@ impl Host<'_, '_, '_> {
 }
 
 impl TranslationHost for Host<'_, '_, '_> {
-    fn lookup(&mut self, lookup: &Lookup) -> Result<Json, Aborted> {
-        self.attempt(|state| {
-            let key = lookup.key.iter().map(convert).collect::<Result<_, _>>()?;
-            let path = lookup.path.iter().map(|name| Value::from(name.as_str())).collect();
-            let found = Query(lookup.kind.to_owned(), lookup.name.clone(), key, path).perform(state, 0)?;
-            if found.is_none() || found.is_undefined() {
-                return Ok(Json::Null);
-            }
-
-            let mut text = Vec::new();
-            write_json(&found, &mut text, 0)?;
-            charge(state, text.len())?;
-            serde_json::from_slice(&text).map_err(|error| {
-                Cause::data(
-                    FindingCode::InvalidValue,
-                    format!("cannot read from {}: {error}", lookup.name),
-                )
-                .into()
-            })
-        })
-    }
-
-    fn call(&mut self, function: &str, argument: Json, keywords: Json) -> Result<(), Aborted> {
-        self.attempt(|state| {
-            charge(state, size(&argument) + size(&keywords))?;
-            let keywords: BTreeMap<String, Value> = convert(&keywords)?;
-            Call(function.to_owned(), convert(&argument)?, keywords).make(state)
-        })
-    }
-
-    fn perform(&mut self, action: Action<'_>) -> Result<(), Aborted> {
-        let printed = self.attempt(|state| actions::perform(state, action))?;
-        self.text.push_str(printed.as_str().unwrap_or_default());
-        Ok(())
-    }
-
     fn spend(&mut self, steps: u64) -> Result<(), Aborted> {
         self.attempt(|state| state.consume_fuel(steps))
     }

@@ -7,18 +7,14 @@ use std::sync::Arc;
 
 use minijinja::{Error, Value};
 
-use super::{CollectionView, Collections, Emission, EmittedValue, Key, read};
+use super::{Collections, Emission, EmittedValue, Key, read_keys};
 
 const COMPANION_PREFIX: &str = "@anywhere/";
 
 /// Returns whether the collection has a value at the end of the render.
 pub(crate) fn emitted_anywhere(collection: &str) -> Result<bool, Error> {
-    Ok(read(
-        &format!("{COMPANION_PREFIX}{collection}").into(),
-        CollectionView::Keys,
-        &[],
-    )?
-    .is_true())
+    let companion = format!("{COMPANION_PREFIX}{collection}");
+    Ok(read_keys(&companion, Box::default())?.count() > 0)
 }
 
 impl Collections {

@@ -18,7 +18,7 @@ const MAX_UNUSED: usize = 1024;
 
 #[derive(Clone, Default)]
 pub(crate) struct Collections {
-    ids: HashMap<Arc<str>, CollectionId>,
+    ids: HashMap<Arc<str>, CollectionId, foldhash::fast::RandomState>,
     list: Vec<Collection>,
     access_ids: HashMap<Arc<CollectionAccess>, AccessId>,
     accesses: Vec<Arc<CollectionAccess>>,
@@ -91,11 +91,22 @@ impl Collections {
         0..self.list.len()
     }
 
-    pub(super) fn id(&mut self, name: &Arc<str>) -> CollectionId {
-        *self.ids.entry(Arc::clone(name)).or_insert_with(|| {
-            self.list.push(Collection::new(Arc::clone(name)));
-            self.list.len() - 1
-        })
+    pub(super) fn id(&mut self, name: &str) -> CollectionId {
+        if let Some(id) = self.ids.get(name) {
+            return *id;
+        }
+
+        let name: Arc<str> = name.into();
+        self.ids.insert(Arc::clone(&name), self.list.len());
+        self.list.push(Collection::new(name));
+        self.list.len() - 1
+    }
+
+    /// Returns the values of a collection, as of the end of the last render.
+    pub(crate) fn values(&self, name: &str) -> impl Iterator<Item = &EmittedValue> {
+        self.find(name)
+            .into_iter()
+            .flat_map(|collection| collection.values.values())
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Collection> {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use foldhash::quality::FixedState;
-use haptic_model::{Digest, FindingCode, Framer};
+use haptic_model::{Digest, FindingCode, Framer, translation::NativeValue};
 use haptic_store::{Interner, Object, Packed};
 use minijinja::{Error, Value, value::ValueKind};
 use parking_lot::Mutex;
@@ -23,10 +23,12 @@ const MAX_PACKED_STRING: usize = 256;
 
 /// An emitted value. Two are equal only if no template can distinguish them, so `1`, `1.0` and `true` all differ.
 #[derive(Clone, Debug)]
-pub(super) enum EmittedValue {
+pub(crate) enum EmittedValue {
     /// A value that JSON can represent exactly. It takes a fifth of the memory of a template value.
     Packed(Arc<Packed>),
     Other(Arc<(Value, Digest)>),
+    /// A value of the translator, and its length as JSON.
+    Native(Arc<dyn NativeValue>, u32),
 }
 
 static INTERNER: LazyLock<Mutex<Interner>> = LazyLock::new(Mutex::default);
@@ -56,6 +58,12 @@ impl EmittedValue {
         ))
     }
 
+    /// Returns the value of the keys of a set.
+    pub(crate) fn present() -> Self {
+        static TRUE: LazyLock<EmittedValue> = LazyLock::new(|| EmittedValue::pack(&Json::Bool(true)));
+        TRUE.clone()
+    }
+
     fn pack(json: &Json) -> Self {
         let packed = INTERNER.lock().pack(json);
         let recent = &mut RECENT.lock()[usize::from(FixedState::default().hash_one(&packed).to_le_bytes()[0])];
@@ -64,10 +72,11 @@ impl EmittedValue {
         Self::Packed(packed)
     }
 
-    pub(super) fn value(&self) -> Value {
+    pub(crate) fn value(&self) -> Value {
         match self {
             Self::Packed(packed) => packed.value(),
             Self::Other(other) => other.0.clone(),
+            Self::Native(native, _) => INTERNER.lock().pack(&native.to_json()).value(),
         }
     }
 }
@@ -77,6 +86,7 @@ impl PartialEq for EmittedValue {
         match (self, other) {
             (Self::Packed(a), Self::Packed(b)) => a == b,
             (Self::Other(a), Self::Other(b)) => a.1 == b.1,
+            (Self::Native(a, _), Self::Native(b, _)) => Arc::ptr_eq(a, b) || a.equals(&**b),
             _ => false,
         }
     }

@@ -15,7 +15,7 @@ use crate::{failure::Cause, strings};
 
 /// The key of an emitted value. Templates see it as a list.
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key(pub(super) Box<[Part]>);
+pub(crate) struct Key(pub(crate) Box<[Part]>);
 
 /// One part of a key. Numbers sort before strings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

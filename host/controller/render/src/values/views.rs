@@ -86,7 +86,11 @@ impl CollectedValues {
         Some(differences.take(limit + 1).collect::<Vec<_>>()).filter(|differences| differences.len() <= limit)
     }
 
-    fn values(&self) -> impl Iterator<Item = &EmittedValue> {
+    pub(crate) fn count(&self) -> usize {
+        self.length
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &EmittedValue> {
         starting_at(&self.values, &self.prefix).take(self.length)
     }
 }
@@ -150,7 +154,11 @@ impl CollectedKeys {
         Some(differences.take(limit + 1).collect::<Vec<_>>()).filter(|differences| differences.len() <= limit)
     }
 
-    fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
+    pub(crate) fn count(&self) -> usize {
+        self.length
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
         self.keys
             .range(Arc::clone(&self.prefix)..)
             .take(self.length)

@@ -1,9 +1,8 @@
 //! The address lists in ConfigMaps. An option names one as `NAMESPACE/NAME[:KEY]`.
 
-use crate::translation::{Collection, Detail, Finding, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Detail, Finding, Reason, Resource, Result, Translation};
 use route_model::{MAX_NETWORKS, text};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::{ingress::references::References, options::Options};
 
@@ -28,7 +27,7 @@ pub(crate) enum Loader {
 type LoadedList = std::result::Result<String, ListProblem>;
 
 /// A finding that each user of a list reports.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct ListProblem {
     reason: Reason,
     message: String,
@@ -44,8 +43,7 @@ pub(crate) fn request(translation: &mut Translation, options: &Options) {
 }
 
 /// Loads a requested list, and emits the result.
-pub(crate) fn share(translation: &mut Translation, key: Value) -> Result<()> {
-    let (source,): (String,) = crate::translation::parse(&key)?;
+pub(crate) fn share(translation: &mut Translation, (source,): (String,)) -> Result<()> {
     let loaded = load(translation, &source)?;
     LOADED.emit(translation, (source,), &loaded);
     Ok(())
@@ -80,7 +78,7 @@ pub(crate) fn resolve(
                 // This is a warning, because with an error the webhook would deny this object for a fault in the
                 // ConfigMap.
                 let mut finding = Finding::warning(reason, format!("{option}: {message}"), &hint);
-                if !exists(translation, split(source).0) {
+                if !translation.exists(Resource::ConfigMaps, &object_key(split(source).0))? {
                     finding = finding.with_detail(Detail::NotFound);
                 }
                 translation.warn_at_option(option, finding.referring_to("ConfigMap", split(source).0));
@@ -96,14 +94,8 @@ fn split(source: &str) -> (&str, &str) {
     source.split_once(':').unwrap_or((source, DEFAULT_KEY))
 }
 
-fn query(config_map: &str) -> Query {
-    Query::object("configmaps", &config_map.splitn(2, '/').collect::<Vec<_>>())
-}
-
-fn exists(translation: &mut Translation, config_map: &str) -> bool {
-    !translation
-        .value(query(config_map).field(&["metadata", "name"]))
-        .is_null()
+fn object_key(config_map: &str) -> Vec<&str> {
+    config_map.splitn(2, '/').collect()
 }
 
 fn find_shared(translation: &mut Translation, source: &str) -> Result<LoadedList> {
@@ -120,18 +112,19 @@ fn find_shared(translation: &mut Translation, source: &str) -> Result<LoadedList
 
 fn load(translation: &mut Translation, source: &str) -> Result<LoadedList> {
     let (config_map, key) = split(source);
-    let content = translation.value(query(config_map).field(&["data", key]));
+    let content: Option<String> =
+        translation.object_field(Resource::ConfigMaps, &object_key(config_map), &["data", key])?;
     let unresolved = |message: String, hint: &str| -> LoadedList {
         Err(ListProblem::new(Reason::UnresolvedReference, message, hint))
     };
 
-    if !exists(translation, config_map) {
+    if !translation.exists(Resource::ConfigMaps, &object_key(config_map))? {
         let message = format!("ConfigMap {config_map} does not exist, or is not watched");
         let hint = "create it; the configuration needs `watchedResources.configmaps: {apiVersion: v1, resources: \
             configmaps, store: on-demand}`, which the Helm chart and the library gateway set";
         return Ok(unresolved(message, hint));
     }
-    let Some(content) = content.as_str() else {
+    let Some(content) = content.as_deref() else {
         let message = format!("ConfigMap {config_map} has no text under the key {key}");
         return Ok(unresolved(
             message,

@@ -22,20 +22,16 @@ fn with_config_map(namespace: &str, content: &str) -> Value {
 
 /// Reads the policy `shop/web`, which has one field.
 fn read_policy(option: &str, value: &Value, mut world: Value) -> Translated {
-    let settings = json!({
-        "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
-        "server_timeout": null,
-    });
     let form = match option {
         "allow-list-config-map" => "config-map",
         "deny-list-config-map" => "config-maps",
         _ => "networks",
     };
     let row = json!({ "form": form, "access": true });
-    world[format!("tables  {option}")] = json!([{ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } }]);
+    let table = json!({ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } });
+    world["setting annotation_vocabularies"] = json!({ "haptic": table });
     let field = &crate::annotations::fields::option_path(option)["spec.".len()..];
-    let input =
-        json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
+    let input = json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value } });
     translate(crate::policies::read, &input, &world)
 }
 

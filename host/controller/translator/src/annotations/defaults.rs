@@ -1,12 +1,12 @@
 //! The setting `default_annotations`.
 
-use crate::translation::{Collection, Finding, Result, Stop, Translation};
+use crate::translation::{Collection, Finding, Reason, Result, Stop, Translation, settings::DEFAULT_ANNOTATIONS};
 use route_model::{AddressAction, Policy, regex};
 use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{AnnotationInput, AnnotationSettings, Origin, Table};
+use super::{AnnotationInput, AnnotationSettings, Origin, vocabularies};
 use crate::{
     address_lists::{
         self,
@@ -25,7 +25,7 @@ pub(crate) const DEFAULT_OPTIONS: Collection<(), Options> = Collection::new("ann
 pub(crate) const DEFAULT_ACCESS: Collection<(String,), DefaultAccess> = Collection::new("default-access");
 
 /// The access control that the defaults give the routes of Gateways and of `declare_route`.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct DefaultAccess {
     pub(crate) closed: bool,
@@ -38,12 +38,20 @@ pub(crate) struct DefaultAccess {
 }
 
 /// Returns whether the defaults give an option this value, or a list with it.
-pub(crate) fn has_value(translation: &mut Translation, option: &str, value: &str) -> bool {
-    match DEFAULT_OPTIONS.find_field(translation, (), option) {
-        Some(Value::Array(items)) => items.iter().any(|item| item == value),
-        Some(default) => default == value,
-        None => false,
-    }
+pub(crate) fn has_value(translation: &mut Translation, option: &str, value: &str) -> Result<bool> {
+    let Some(defaults) = DEFAULT_OPTIONS.first_shared(translation, ())? else {
+        return Ok(false);
+    };
+
+    let default = defaults
+        .others
+        .get(option)
+        .cloned()
+        .unwrap_or_else(|| defaults.get(option));
+    Ok(match default {
+        Value::Array(items) => items.iter().any(|item| item == value),
+        default => default == value,
+    })
 }
 
 /// Returns whether a client could choose a server inside the cluster through `$host` in a URL of a route with these hosts.
@@ -54,12 +62,13 @@ pub(crate) fn has_unsafe_host(hosts: &[String]) -> bool {
 
 /// Emits the options of the defaults.
 pub(crate) fn read(translation: &mut Translation) -> Result<()> {
-    let annotations = translation.default_annotations();
-    let tables = Table::read_for_keys(translation, &annotations)?;
+    let annotations = DEFAULT_ANNOTATIONS.value(translation)?;
+    let tables = vocabularies(translation)?;
     let settings = AnnotationSettings::read(translation)?;
     let mut input = AnnotationInput::new(annotations, tables, &translation.own_namespace()?, settings);
     input.origin = Origin::Defaults;
-    let parsed = super::read(translation, &mut input)?;
+
+    let parsed = super::read(translation, &input)?;
     if !parsed.rejected.is_empty() {
         let problem = "spec.extraContext.default_annotations has keys that are unknown, unsupported or invalid";
         let hint = "fix or remove them; `haptic docs reference/annotations#value-forms` lists the forms";
@@ -77,6 +86,20 @@ pub(crate) fn read(translation: &mut Translation) -> Result<()> {
         let hint = "fix or remove it; `haptic docs annotations#nginx-snippets` lists what is translated";
         return Err(Stop::invalid(problem, hint));
     }
+    // Without raw text, the snippet would fail every Ingress.
+    if parsed.summary.own.backend_snippet.is_some() {
+        translation.require_raw_text()?;
+    }
+
+    if parsed.summary.own.canary == Some(true) {
+        let message = "haptic.rs/canary in default_annotations leaves no main Ingress, so no canary gets requests";
+        translation.warn(&Finding::warning(
+            Reason::IgnoredAnnotation,
+            message,
+            "set it on each canary instead",
+        ));
+    }
+
     DEFAULT_OPTIONS.emit(translation, (), &parsed.summary.own);
     Ok(())
 }

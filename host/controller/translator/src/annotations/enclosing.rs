@@ -1,9 +1,12 @@
 //! The keys with which a Namespace or an IngressClass asks for access control. Nothing enforces them there.
 
-use serde_json::Value;
+use serde::Deserialize;
 
 use super::unenforced::UnenforcedKeys;
-use crate::translation::{Collection, Metadata, Result, Translation, parse};
+use crate::{
+    ingress::Spec,
+    translation::{Collection, Metadata, Result, Translation, settings::INGRESS_CONTROLLER},
+};
 
 /// The keys by kind and name. Those of a default class are also under the empty name.
 const KEYS: Collection<(String, String), UnenforcedKeys> = Collection::new("_enclosing-access-keys");
@@ -11,8 +14,23 @@ const KEYS: Collection<(String, String), UnenforcedKeys> = Collection::new("_enc
 const NAMESPACE: &str = "Namespace";
 const INGRESS_CLASS: &str = "IngressClass";
 
-pub(crate) fn publish_namespace(translation: &mut Translation, namespace: Value) -> Result<()> {
-    let metadata: Metadata = parse(&namespace["metadata"])?;
+#[derive(Deserialize)]
+pub(crate) struct Namespace {
+    metadata: Metadata,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct IngressClass {
+    metadata: Metadata,
+    spec: Option<IngressClassSpec>,
+}
+
+#[derive(Deserialize)]
+struct IngressClassSpec {
+    controller: Option<String>,
+}
+
+pub(crate) fn publish_namespace(translation: &mut Translation, Namespace { metadata }: Namespace) -> Result<()> {
     let keys = UnenforcedKeys::find_on_enclosing(translation, NAMESPACE, &metadata)?;
     if !keys.is_empty() {
         KEYS.emit(translation, (NAMESPACE, &metadata.name), &keys);
@@ -20,10 +38,13 @@ pub(crate) fn publish_namespace(translation: &mut Translation, namespace: Value)
     Ok(())
 }
 
-pub(crate) fn publish_class(translation: &mut Translation, class: Value) -> Result<()> {
-    let metadata: Metadata = parse(&class["metadata"])?;
+pub(crate) fn publish_class(
+    translation: &mut Translation,
+    IngressClass { metadata, spec }: IngressClass,
+) -> Result<()> {
+    let controller = spec.and_then(|spec| spec.controller);
     let keys = UnenforcedKeys::find_on_enclosing(translation, INGRESS_CLASS, &metadata)?;
-    if keys.is_empty() || class["spec"]["controller"] != translation.setting::<String>("ingress_controller")? {
+    if keys.is_empty() || controller != Some(INGRESS_CONTROLLER.value(translation)?) {
         return Ok(());
     }
 
@@ -43,10 +64,10 @@ pub(crate) fn read_for_namespace(translation: &mut Translation, namespace: &str)
 pub(crate) fn read_for_ingress(
     translation: &mut Translation,
     metadata: &Metadata,
-    spec: &Value,
+    spec: &Spec,
 ) -> Result<UnenforcedKeys> {
-    let class = spec["ingressClassName"]
-        .as_str()
+    let class = spec
+        .class_name()
         .or_else(|| metadata.annotation("kubernetes.io/ingress.class")?.as_str());
     let class_keys = KEYS.first(translation, (INGRESS_CLASS, class.unwrap_or_default()))?;
 

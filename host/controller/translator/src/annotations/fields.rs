@@ -1,11 +1,17 @@
 //! Finds the key of the native table for each field of a RoutePolicy, and checks the field's type. The value stays as
 //! it is, and the form of the key validates it.
 
-use crate::translation::{Finding, Query, Result, Translation, to_text};
+use std::sync::Arc;
+
+use crate::translation::{Finding, Result, Translation, to_text};
 use route_options::{Form, Key, OptionName, field_name, key_name};
 use serde_json::Value;
 
-use super::{forms::words, invalid, table::Table};
+use super::{
+    forms::words,
+    invalid,
+    table::{Vocabularies, native_key, native_names, vocabularies},
+};
 use crate::options::OptionMap;
 
 pub(crate) const PREFIX: &str = "haptic.rs/";
@@ -15,9 +21,8 @@ pub(super) const FIX_FIELD: &str = "fix or remove the field; `kubectl explain ro
 pub(crate) struct ConvertedFields {
     /// The values of the fields, by the keys of their annotations.
     pub(crate) annotations: OptionMap,
-    /// The native table, with the rows of the annotations.
-    pub(crate) tables: Vec<Table>,
-    /// Whether a field is unknown, or a restriction, limit or edit has the wrong type.
+    pub(crate) tables: Arc<Vocabularies>,
+    /// Whether a field is unknown, or a restriction, limit, edit or protocol has the wrong type.
     pub(crate) is_closed: bool,
 }
 
@@ -48,35 +53,21 @@ pub(crate) fn concatenate(earlier: &Value, later: &Value) -> Value {
 
 /// Reports and skips each field that is unknown or has the wrong type.
 pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Result<ConvertedFields> {
-    let names: Vec<String> = fields.keys().map(|field| key_name(field)).collect();
+    let tables = vocabularies(translation)?;
     let mut converted = ConvertedFields {
-        tables: translation.get(Query::tables(&names))?,
+        tables: Arc::clone(&tables),
         ..ConvertedFields::default()
     };
-    converted.tables.retain(Table::is_native);
-    for ((field, value), name) in fields.iter().zip(names) {
+
+    for (field, value) in fields {
+        let name = key_name(field);
         let path = format!("spec.{field}");
-        let Some(key) = converted
-            .tables
-            .iter()
-            .find_map(|table| table.keys.get(&name))
-            .filter(|_| option_path(&name) == path)
-        else {
-            let known: Vec<String> =
-                translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))?;
-            let known: Vec<_> = known
-                .iter()
-                .map(|name| option_path(name))
-                .chain(["spec.targetRefs".to_owned()])
-                .collect();
-            let meant = translation.value(Query::filter("closest_name", serde_json::json!([path, known])));
-            let guess = meant
-                .as_str()
-                .map_or_default(|meant| format!("; did you mean {meant}?"));
-            translation.warn(&Finding::invalid(format!("unknown field {path}{guess}"), FIX_FIELD).at(path));
+        let Some(key) = native_key(&tables, &name).filter(|_| option_path(&name) == path) else {
+            report_unknown(translation, &tables, path)?;
             converted.is_closed = true;
             continue;
         };
+
         match check_type(key, value) {
             Ok(()) => converted
                 .annotations
@@ -85,7 +76,8 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
             Err(_) if value.is_null() && !key.access => {}
             Err(expected) => {
                 translation.warn(&Finding::invalid(format!("{path} must be {expected}"), FIX_FIELD).at(path));
-                converted.is_closed |= key.access || invalid::is_limit(&name) || invalid::is_edit(&name);
+                converted.is_closed |=
+                    key.access || invalid::is_limit(&name) || invalid::is_edit(&name) || invalid::is_essential(&name);
                 if invalid::counts_as_true(&name, &to_text(value)) {
                     converted.annotations.insert(format!("{PREFIX}{name}"), true.into());
                 }
@@ -93,6 +85,16 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
         }
     }
     Ok(converted)
+}
+
+fn report_unknown(translation: &mut Translation, tables: &Vocabularies, path: String) -> Result<()> {
+    let mut known: Vec<_> = native_names(tables).map(option_path).collect();
+    known.push("spec.targetRefs".to_owned());
+
+    let meant = translation.closest_name(&path, &known)?;
+    let guess = meant.map_or_default(|meant| format!("; did you mean {meant}?"));
+    translation.warn(&Finding::invalid(format!("unknown field {path}{guess}"), FIX_FIELD).at(path));
+    Ok(())
 }
 
 /// Fails with the type that the field must have.

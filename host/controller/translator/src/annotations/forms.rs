@@ -28,20 +28,25 @@ const VARIABLES: &str = "host best_host best_http_host server_name server_port s
     ingress_name msec service_name service_port ssl_protocol ssl_cipher ssl_client_verify ssl_client_s_dn ssl_client_i_dn \
     ssl_client_s_dn_cn ssl_client_serial ssl_client_fingerprint ssl_client_escaped_cert ssl_client_der";
 
-/// Returns the option's value, or null if the annotation is invalid.
-pub(super) fn parse(form: &FormName, annotation: &Annotation<'_>, input: &AnnotationInput) -> Result<Value, String> {
+/// Returns the option's value, or null if the annotation is invalid. Snippets define the `variables`.
+pub(super) fn parse(
+    form: &FormName,
+    annotation: &Annotation<'_>,
+    input: &AnnotationInput,
+    variables: &[String],
+) -> Result<Value, String> {
     match form.native() {
-        Some(form) => Ok(parse_native(form, annotation, input)),
+        Some(form) => Ok(parse_native(form, annotation, input, variables)),
         None => parse_foreign(form.as_str(), &annotation.text, input),
     }
 }
 
-fn parse_native(form: Form, annotation: &Annotation<'_>, input: &AnnotationInput) -> Value {
+fn parse_native(form: Form, annotation: &Annotation<'_>, input: &AnnotationInput, variables: &[String]) -> Value {
     let untrimmed = annotation.text.as_str();
     let text = untrimmed.trim();
     let list = annotation.list();
     let text_if = |is_valid: bool| Value::from(is_valid.then_some(text));
-    let known = || without_variables(text, &input.resolved.variables);
+    let known = || without_variables(text, variables);
     match form {
         Form::Boolean => json!(boolean(text)),
         Form::Integer => json!(number(text)),

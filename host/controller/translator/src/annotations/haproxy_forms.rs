@@ -109,7 +109,7 @@ pub(super) fn health_check_request(text: &str) -> Option<[String; 2]> {
 /// Replaces `%[namespace]`, and in an Ingress with one Service also `%[service]`.
 pub(super) fn with_names(text: &str, input: &AnnotationInput) -> String {
     let text = text.replace("%[namespace]", &input.namespace);
-    match &distinct(input.spec.services().map(|service| service.name).collect())[..] {
+    match &distinct(input.spec.services().map(|service| service.name.clone()).collect())[..] {
         [only] => text.replace("%[service]", only),
         _ => text,
     }

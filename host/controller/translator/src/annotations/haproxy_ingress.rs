@@ -1,9 +1,9 @@
 //! Combines the keys of haproxy-ingress into options.
 
-use crate::translation::{Finding, Reason, non_empty, pair};
+use crate::translation::{Finding, Reason, Result, non_empty, pair};
 use route_model::{Header, PathType, regex};
 
-use super::{haproxy_forms::AllowList, reader::TableReader};
+use super::{haproxy_forms::AllowList, oauth, reader::TableReader};
 use crate::{
     ingress::Spec,
     options::{BackendProtocol, HttpsRedirect, OptionMap, Options, Rate, fields, is_on, positive},
@@ -53,7 +53,7 @@ struct KeyCombiner {
     derived: Options,
 }
 
-pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
+pub(super) fn finish(reader: &mut TableReader<'_, '_>) -> Result<()> {
     let given = reader.options.clone();
     let own = reader.parameters()?;
     let mut keys = KeyCombiner {
@@ -72,7 +72,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
             .or(reader.input.defaults.deny_list.clone())
             .unwrap_or_default(),
     );
-    keys.authentication(reader);
+    keys.authentication(reader)?;
     keys.backends(&reader.input.spec);
     reader.options.overlay(keys.derived);
     keys.own
@@ -158,7 +158,7 @@ impl KeyCombiner {
         derived.rate_limit = positive(own.rps).map(|rate| vec![Rate(rate, 1000, rate - 1)]);
     }
 
-    fn authentication(&mut self, reader: &mut TableReader<'_>) {
+    fn authentication(&mut self, reader: &mut TableReader<'_, '_>) -> Result<()> {
         let Self {
             given,
             own,
@@ -174,25 +174,21 @@ impl KeyCombiner {
             let prefix = effective
                 .oauth_prefix
                 .as_deref()
-                .unwrap_or("/oauth2")
+                .unwrap_or(oauth::DEFAULT_PATH)
                 .trim_end_matches('/');
-            reader.progress.pending.oauth_path = Some(prefix.to_owned());
-            let Some(service) = &reader.input.resolved.oauth_service else {
+            let Some(service) = oauth::find_service(reader.translation, reader.input, prefix)? else {
                 let message = format!(
                     "annotation haproxy-ingress.github.io/oauth: no Ingress in this namespace has the path {prefix}"
                 );
                 let hint = "add that path with the Service of oauth2-proxy, or set oauth-uri-prefix";
-                return reader.close(
+                reader.close(
                     Finding::warning(Reason::UnresolvedReference, message, hint).at_optional(reader.field("oauth")),
                 );
+                return Ok(());
             };
+
             derived.auth_url = Some(format!("http://$host{prefix}/auth"));
-            derived.auth_service = Some(format!(
-                "{}/{}:{}",
-                reader.input.namespace,
-                service.name,
-                service.port()
-            ));
+            derived.auth_service = Some(format!("{}/{service}", reader.input.namespace));
             derived.auth_signin = Some(format!("{prefix}/start?rd=$escaped_request_uri"));
             derived.auth_fail_any = Some(true);
             derived.auth_exempt_path = Some(format!("{prefix}/"));
@@ -201,6 +197,7 @@ impl KeyCombiner {
                 .take()
                 .or(Some(vec!["X-Auth-Request-Email".to_owned()]));
         }
+        Ok(())
     }
 
     fn backends(&mut self, spec: &Spec) {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::translation::{Finding, Reason, distinct, non_empty};
+use crate::translation::{Finding, Reason, Result, distinct, non_empty};
 use ipnet::IpNet;
 
 use super::{Origin, reader::TableReader};
@@ -27,7 +27,7 @@ fields!(Parameters("haproxytech-") {
 /// The options for which the haproxytech controller applies both the value in its ConfigMap and that of an Ingress.
 const GLOBAL_RULES: [&str; 4] = ["allow-list", "deny-list", "request-headers", "response-headers"];
 
-pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
+pub(super) fn finish(reader: &mut TableReader<'_, '_>) -> Result<()> {
     let given = reader.options.clone();
     let own = reader.parameters::<Parameters>()?;
     check(reader, &given);
@@ -128,7 +128,7 @@ fn intersection(one: &[String], other: &[String]) -> Vec<String> {
     distinct([within(&one, &other), within(&other, &one)].concat())
 }
 
-fn check(reader: &mut TableReader<'_>, given: &Options) {
+fn check(reader: &mut TableReader<'_, '_>, given: &Options) {
     let origin = &reader.input.origin;
     if *origin != Origin::Defaults
         && given.basic_auth_format.is_some()

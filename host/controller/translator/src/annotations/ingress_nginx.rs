@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Detail, FIX_ANNOTATION, Finding, Reason, pair, to_text};
+use crate::translation::{Detail, FIX_ANNOTATION, Finding, Reason, Result, pair, to_text};
 use route_model::{Replacement, pattern, regex};
 
 use super::{Origin, forms, list_source::ListSource, modsecurity, nginx_snippets, reader::TableReader};
@@ -69,14 +69,14 @@ fields!(Parameters("nginx-") {
     modsecurity_snippet: String,
 });
 
-pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
+pub(super) fn finish(reader: &mut TableReader<'_, '_>) -> Result<()> {
     skip_stray_auth_keys(reader)?;
     let given = reader.options.clone();
     let nginx = reader.parameters::<Parameters>()?;
     let effective: Parameters = reader.with_defaults()?;
     check(reader, &given, &nginx);
     modsecurity::check(reader, &nginx);
-    let mut derived = nginx_snippets::read(reader, &given, &nginx);
+    let mut derived = nginx_snippets::read(reader, &given, &nginx)?;
     // ingress-nginx skips a rewrite to the path itself, but it has appended a slash to a prefix by then.
     let splits_prefixes = !is_on(given.use_regex);
     let is_rewritten = |path: &Path| path.written() != nginx.rewrite || (splits_prefixes && path.is_split_by_nginx());
@@ -145,7 +145,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     Ok(())
 }
 
-fn https_redirect(reader: &TableReader<'_>, effective: &Parameters) -> Option<HttpsRedirect> {
+fn https_redirect(reader: &TableReader<'_, '_>, effective: &Parameters) -> Option<HttpsRedirect> {
     if is_on(effective.force_ssl_redirect) {
         return Some(HttpsRedirect::Always);
     }
@@ -157,7 +157,7 @@ fn https_redirect(reader: &TableReader<'_>, effective: &Parameters) -> Option<Ht
 }
 
 /// Returns the one timeout that HAProxy has for reading and sending, unless it is the setting `server_timeout`.
-fn timeout(reader: &TableReader<'_>, effective: &Parameters) -> Option<u64> {
+fn timeout(reader: &TableReader<'_, '_>, effective: &Parameters) -> Option<u64> {
     let global = forms::milliseconds(&to_text(&reader.input.settings.server_timeout)).or(Some(60_000));
     match effective.read_timeout {
         None => effective.send_timeout.filter(|send| Some(*send) > global),
@@ -166,7 +166,7 @@ fn timeout(reader: &TableReader<'_>, effective: &Parameters) -> Option<u64> {
 }
 
 /// Returns the valid origins. Skipping an invalid one is safe, because it only allows fewer origins.
-fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
+fn origins(reader: &mut TableReader<'_, '_>, text: &str) -> Vec<String> {
     let (valid, invalid): (Vec<_>, Vec<_>) =
         forms::items(text).partition(|item| forms::origins(ListSource::Text(item)).is_some());
     if let Some(first) = invalid.first() {
@@ -191,7 +191,7 @@ fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
 }
 
 /// Removes the keys that would change the default authentication.
-fn skip_stray_auth_keys(reader: &mut TableReader<'_>) -> Result<(), String> {
+fn skip_stray_auth_keys(reader: &mut TableReader<'_, '_>) -> Result<()> {
     let has_own_url = reader.input.annotations.keys().any(|key| key.ends_with("/auth-url"));
     if has_own_url || !is_on(Parameters::read([&reader.input.defaults.others])?.has_auth) {
         return Ok(());
@@ -253,7 +253,7 @@ pub(super) fn replacement(text: &str) -> Option<Vec<&str>> {
     }
 }
 
-fn check(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) {
+fn check(reader: &mut TableReader<'_, '_>, given: &Options, nginx: &Parameters) {
     let prefix = reader.table.prefix();
     let limit = reader.input.settings.max_header_bytes;
     if nginx.auth_type.is_some() && given.basic_auth_secret.is_none() && !reader.is_closed {
@@ -280,7 +280,7 @@ fn check(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) {
     }
 }
 
-fn replacements(reader: &mut TableReader<'_>, name: &str, words: Option<Vec<String>>) -> Option<Vec<Replacement>> {
+fn replacements(reader: &mut TableReader<'_, '_>, name: &str, words: Option<Vec<String>>) -> Option<Vec<Replacement>> {
     let words = words?;
     let from = words.first().filter(|from| !forms::is_in("off default", from))?;
     let found = words

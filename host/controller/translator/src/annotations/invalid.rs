@@ -33,6 +33,26 @@ const EDITS: [&str; 12] = [
     "response-headers",
     "upstream-host",
 ];
+/// The native options that decide how a backend is reached and trusted.
+const CONNECTION: [&str; 6] = [
+    "backend-ca-secret",
+    "backend-client-secret",
+    "backend-protocol",
+    "backend-server-name",
+    "backend-skip-tls-verify",
+    "tls-passthrough",
+];
+
+/// Returns whether the native option decides how a backend is reached. It must not be empty.
+pub(super) fn is_connection(option: &str) -> bool {
+    CONNECTION.contains(&option)
+}
+
+/// Returns whether no request may reach a backend without this native option. An invalid value fails an Ingress, and
+/// closes the routes of a RoutePolicy.
+pub(super) fn is_essential(option: &str) -> bool {
+    is_connection(option) || ["backend-snippet", "request-header"].contains(&option)
+}
 
 /// Returns whether an invalid text of this option counts as `true`. One that plainly means "off" is only skipped.
 pub(super) fn counts_as_true(option: &str, text: &str) -> bool {

@@ -41,7 +41,7 @@ impl ModSecurityMode {
 }
 
 /// Closes the routes if ModSecurity may block their requests, and no firewall replaces it.
-pub(super) fn check(reader: &mut TableReader<'_>, nginx: &Parameters) {
+pub(super) fn check(reader: &mut TableReader<'_, '_>, nginx: &Parameters) {
     let name = if nginx.modsecurity_snippet.is_some() {
         "modsecurity-snippet"
     } else if is_on(nginx.modsecurity) {

@@ -1,11 +1,19 @@
 //! Turns the results of the plugin `nginx` into options and findings.
 
-use crate::translation::{Finding, Reason, distinct};
-use route_model::{Block, Rule, regex, text::word_prefix};
-use serde::Deserialize;
-use serde_json::Value;
+use std::collections::BTreeMap;
 
-use super::{Origin, fields, ingress_nginx::Parameters, reader::TableReader};
+use crate::translation::{Finding, Reason, Result, Translation, distinct};
+use route_model::{Block, Rule, regex, text::word_prefix};
+use route_options::Class;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    Origin, Table, fields,
+    ingress_nginx::Parameters,
+    reader::{MAX_CHARACTERS, TableReader},
+    table::Annotation,
+};
 use crate::options::Options;
 
 const MAX_FINDINGS: usize = 10;
@@ -14,7 +22,7 @@ pub(super) const NATIVE_KEYS: [&str; 3] = ["nginx-server-snippet", "nginx-locati
 
 /// The result of the filter `nginx_snippet`.
 #[derive(Default, Deserialize)]
-pub(super) struct Snippet {
+struct Snippet {
     block: Block,
     ignored: Vec<Directive>,
     problems: Vec<Directive>,
@@ -30,12 +38,56 @@ struct Directive {
     restricts: bool,
 }
 
+/// The part of that result which does not depend on the other snippets.
+#[derive(Deserialize)]
+struct Definitions {
+    #[serde(default)]
+    variables: Vec<String>,
+}
+
+/// Returns the variables that the snippets define, because other snippets and other keys may use them. Of two snippets
+/// for one context, that of the later table applies.
+pub(super) fn defined_variables(
+    translation: &mut Translation,
+    assigned: &[(&Table, Vec<&Annotation<'_>>)],
+) -> Result<Vec<String>> {
+    let mut snippets = BTreeMap::new();
+    for (table, annotations) in assigned {
+        for annotation in annotations {
+            if let Some(context) = snippet_context(table, annotation) {
+                snippets.insert(context, annotation.text.as_str());
+            }
+        }
+    }
+
+    let mut variables = Vec::new();
+    for (context, text) in snippets {
+        if let Some(definitions) = translation.translate_nginx_snippet::<Definitions>(&[text.into(), context.into()])? {
+            variables.extend(definitions.variables);
+        }
+    }
+    Ok(variables)
+}
+
+/// Returns `server`, `location` or `auth` for an annotation with a snippet that will be translated.
+fn snippet_context(table: &Table, annotation: &Annotation<'_>) -> Option<&'static str> {
+    let key = table.keys.get(annotation.name)?;
+    let option = key.option.as_deref().unwrap_or(annotation.name);
+    let name = NATIVE_KEYS.into_iter().find(|name| *name == option)?;
+
+    let length = annotation.text.trim().chars().count();
+    if matches!(key.class, Class::NoEffect | Class::Unsupported) || !(1..=MAX_CHARACTERS).contains(&length) {
+        return None;
+    }
+    name.strip_prefix("nginx-")?.strip_suffix("-snippet")
+}
+
 /// Replaces the native keys for snippets by their options.
-pub(super) fn finish_native(reader: &mut TableReader<'_>) -> Result<(), String> {
+pub(super) fn finish_native(reader: &mut TableReader<'_, '_>) -> Result<()> {
     if NATIVE_KEYS.iter().any(|key| reader.options.others.contains_key(*key)) {
         let given = reader.options.clone();
         let snippets = reader.parameters::<Parameters>()?;
-        let translated = read(reader, &given, &snippets);
+        let translated = read(reader, &given, &snippets)?;
         reader.options.overlay(translated);
         reader
             .options
@@ -45,7 +97,7 @@ pub(super) fn finish_native(reader: &mut TableReader<'_>) -> Result<(), String> 
     Ok(())
 }
 
-pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) -> Options {
+pub(super) fn read(reader: &mut TableReader<'_, '_>, given: &Options, nginx: &Parameters) -> Result<Options> {
     let mut options = Options::default();
     for (context, name, text, block) in [
         (
@@ -63,19 +115,8 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
         ("auth", "auth-snippet", &nginx.auth_snippet, &mut options.auth_block),
     ] {
         let Some(text) = text else { continue };
-        reader.progress.pending.snippets.insert(context, text.clone());
-        let message = "the plugin nginx is not in spec.plugins".to_owned();
-        let problems = vec![Directive {
-            line: 1,
-            message,
-            restricts: true,
-            ..Directive::default()
-        }];
-        let untranslated = Snippet {
-            problems,
-            ..Snippet::default()
-        };
-        let translation = reader.input.resolved.snippets.get(context).unwrap_or(&untranslated);
+        let translation = &translate(reader, context, text)?;
+
         let mut ignored = distinct(
             translation
                 .ignored
@@ -116,10 +157,34 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
         }
         *block = Some(translation.block.clone());
     }
-    options
+    Ok(options)
 }
 
-fn report(reader: &mut TableReader<'_>, label: &str, field: Option<String>, translation: &Snippet, ignored: &[String]) {
+fn translate(reader: &mut TableReader<'_, '_>, context: &str, text: &str) -> Result<Snippet> {
+    let arguments = [text.into(), context.into(), json!(reader.progress.variables)];
+    if let Some(snippet) = reader.translation.translate_nginx_snippet(&arguments)? {
+        return Ok(snippet);
+    }
+
+    let problem = Directive {
+        line: 1,
+        message: "the plugin nginx is not in spec.plugins".to_owned(),
+        restricts: true,
+        ..Directive::default()
+    };
+    Ok(Snippet {
+        problems: vec![problem],
+        ..Snippet::default()
+    })
+}
+
+fn report(
+    reader: &mut TableReader<'_, '_>,
+    label: &str,
+    field: Option<String>,
+    translation: &Snippet,
+    ignored: &[String],
+) {
     let (restricting, others): (Vec<_>, Vec<_>) = translation.problems.iter().partition(|problem| problem.restricts);
     for Directive {
         line,

@@ -22,8 +22,9 @@ pub struct KeyResolution {
 /// Returns the resolution of each key that a table reads, or that yields to another. The tables are sorted by rank.
 pub fn resolve_keys<'a>(keys: impl Iterator<Item = &'a String>, tables: &[Table]) -> BTreeMap<String, KeyResolution> {
     let annotations: OptionMap = keys.map(|key| (key.clone(), Value::from(""))).collect();
-    let (annotations, shadowed) = candidates(&annotations, tables);
-    let fallback = fallback_rank(&annotations, tables);
+    let tables: Vec<_> = tables.iter().collect();
+    let (annotations, shadowed) = candidates(&annotations, &tables);
+    let fallback = fallback_rank(&annotations, &tables);
     let shadowed = shadowed.into_iter().map(|(key, twin)| {
         (
             key,

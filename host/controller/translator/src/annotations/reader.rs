@@ -2,26 +2,35 @@
 
 use std::{cell::RefCell, collections::BTreeMap};
 
-use crate::translation::{FIX_ANNOTATION, Finding, Reason};
+use crate::translation::{FIX_ANNOTATION, Finding, Reason, Result, Setting, Translation, settings::UnenforcedAccess};
 use route_model::{Regex, regex};
 use route_options::{Class, Form, FormName, Key};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
     AnnotationInput, Origin, ParseProgress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
-    invalid, nginx_snippets, spellings,
+    invalid, nginx_snippets, plain, spellings,
     table::{Annotation, FinishStep, Table},
 };
 use crate::options::{Fields, Options, positive};
 
-const MAX_CHARACTERS: usize = 32_768;
+const FORMS: Setting<BTreeMap<String, FormDescription>> = Setting::new("annotation_forms");
+
+pub(super) const MAX_CHARACTERS: usize = 32_768;
 const MAX_COMPILED_PATTERNS: usize = 256;
 /// The number of characters of a value that a finding quotes.
 const EXCERPT_CHARACTERS: usize = 200;
 /// The ends of the names of the options that refer to another object.
 const REFERRING_SUFFIXES: [&str; 6] = ["-secret", "-service", "-url", "-config-map", "-issuer", "firewall"];
 
-pub(super) struct TableReader<'a> {
+#[derive(Deserialize)]
+struct FormDescription {
+    expected: String,
+}
+
+pub(super) struct TableReader<'a, 'host> {
+    pub(super) translation: &'a mut Translation<'host>,
     pub(super) input: &'a AnnotationInput,
     pub(super) table: &'a Table,
     pub(super) progress: &'a mut ParseProgress,
@@ -29,9 +38,15 @@ pub(super) struct TableReader<'a> {
     pub(super) is_closed: bool,
 }
 
-impl<'a> TableReader<'a> {
-    pub(super) fn new(input: &'a AnnotationInput, table: &'a Table, progress: &'a mut ParseProgress) -> Self {
+impl<'a, 'host> TableReader<'a, 'host> {
+    pub(super) fn new(
+        translation: &'a mut Translation<'host>,
+        input: &'a AnnotationInput,
+        table: &'a Table,
+        progress: &'a mut ParseProgress,
+    ) -> Self {
         Self {
+            translation,
             input,
             table,
             progress,
@@ -41,7 +56,7 @@ impl<'a> TableReader<'a> {
     }
 
     /// Returns the options, or `None` if the table has none of the keys.
-    pub(super) fn read(mut self, annotations: &[&Annotation<'_>]) -> Result<Option<Options>, String> {
+    pub(super) fn read(mut self, annotations: &[&Annotation<'_>]) -> Result<Option<Options>> {
         let mut is_used = false;
         for annotation in annotations {
             if let Some(key) = self.table.keys.get(annotation.name) {
@@ -50,7 +65,7 @@ impl<'a> TableReader<'a> {
             } else if self.table.is_native()
                 || regex!("snippet$|^config-|list|^o?auth|^client-ca$").is_match(annotation.name)
             {
-                // The library `ingress` reports these, and closes the routes for a misplaced restriction.
+                // The module `unhandled` reports these, and closes the routes for a misplaced restriction.
                 continue;
             } else {
                 self.progress.ignored.push(annotation.key.to_owned());
@@ -85,17 +100,17 @@ impl<'a> TableReader<'a> {
 
     /// Returns whether a restriction that haptic does not support closes the routes.
     pub(super) fn closes_unenforced(&self) -> bool {
-        self.input.settings.unenforced_access_control == "close"
+        self.input.settings.unenforced_access_control == UnenforcedAccess::Close
     }
 
     /// Returns a controller's own parameters.
-    pub(super) fn parameters<T: Fields>(&self) -> Result<T, String> {
-        T::read([&self.options.others])
+    pub(super) fn parameters<T: Fields>(&self) -> Result<T> {
+        Ok(T::read([&self.options.others])?)
     }
 
     /// Returns a controller's parameters from the operator's defaults, overridden by the object's own.
-    pub(super) fn with_defaults<T: Fields>(&self) -> Result<T, String> {
-        T::read([&self.input.defaults.others, &self.options.others])
+    pub(super) fn with_defaults<T: Fields>(&self) -> Result<T> {
+        Ok(T::read([&self.input.defaults.others, &self.options.others])?)
     }
 
     /// Removes a controller's parameters. Those of the defaults stay, to be combined with the keys of each Ingress.
@@ -105,7 +120,7 @@ impl<'a> TableReader<'a> {
             .retain(|name, _| self.input.origin == Origin::Defaults || !name.starts_with(T::PREFIX));
     }
 
-    fn read_key(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<(), String> {
+    fn read_key(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<()> {
         let text = annotation.text.trim();
         let service = match &self.input.origin {
             Origin::Service { name, keys } if keys.iter().any(|own| own == annotation.key) => Some(name),
@@ -120,8 +135,9 @@ impl<'a> TableReader<'a> {
             (format!("annotation {}{owner}", annotation.key), FIX_ANNOTATION)
         };
         let option = key.option.as_deref().unwrap_or(annotation.name);
-        // An empty native restriction or redirect is more likely a failed substitution than a wish for none.
-        let needs_value = self.table.is_native() && (key.access || invalid::counts_as_true(option, text));
+        // An empty native restriction, redirect or protocol is more likely a failed substitution than a wish for none.
+        let needs_value = self.table.is_native()
+            && (key.access || invalid::counts_as_true(option, text) || invalid::is_connection(option));
         if (text.is_empty() && !needs_value) || key.harmless.contains(&text.to_lowercase()) {
             // The value turns nothing on, so the key is accepted without setting an option.
         } else if key.class == Class::NoEffect || (key.service == "only" && service.is_none()) {
@@ -150,7 +166,7 @@ impl<'a> TableReader<'a> {
             if invalid::counts_as_true(option, text) {
                 self.options.set(option, &Value::Bool(true))?;
             }
-            if is_reported && (is_policy || !key.basic) {
+            if is_reported {
                 let shown = if may_hold_credentials(annotation.name, key) {
                     "***".to_owned()
                 } else {
@@ -158,7 +174,7 @@ impl<'a> TableReader<'a> {
                 };
                 let message = format!("{label} has the invalid value `{shown}`; expected {expected}");
                 let finding = Finding::warning(Reason::InvalidValue, message, hint).error_if(service.is_none());
-                self.report(finding.at_optional(self.input.field(annotation.key)));
+                self.report_invalid(option, finding.at_optional(self.input.field(annotation.key)));
             }
             return Ok(());
         } else if let Some(item) =
@@ -170,12 +186,41 @@ impl<'a> TableReader<'a> {
                 Finding::warning(Reason::InvalidValue, message, hint).at_optional(self.input.field(annotation.key)),
             );
         }
+
+        self.report_missing_unit(annotation, option, &label);
         self.progress.accepted.push(annotation.key.to_owned());
         Ok(())
     }
 
+    fn report_invalid(&mut self, option: &str, finding: Finding) {
+        if !self.table.is_native() || !invalid::is_essential(option) {
+            self.report(finding);
+        } else if self.input.origin == Origin::Ingress {
+            self.progress.parsed.summary.failure.get_or_insert(finding);
+        } else {
+            self.close(finding);
+        }
+    }
+
+    /// Warns about a timeout without a unit. A RoutePolicy gets no warning, because its status would count the field as
+    /// skipped.
+    fn report_missing_unit(&mut self, annotation: &Annotation<'_>, option: &str, label: &str) {
+        let is_reported = matches!(self.input.origin, Origin::Ingress | Origin::Defaults);
+        if !is_reported || !self.table.is_native() || !["timeout-server", "timeout-connect"].contains(&option) {
+            return;
+        }
+
+        let written = annotation.text.trim();
+        let time = spellings::with_unit(option, written);
+        if time != written {
+            let message = format!("{label} has no unit and is read as {time}");
+            let finding = Finding::warning(Reason::InvalidValue, message, "add a unit: ms, s, m or h");
+            self.report(finding.at_optional(self.input.field(annotation.key)));
+        }
+    }
+
     /// Sets the key's option. If the text is invalid, returns what was expected.
-    fn set_option(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<Option<String>, String> {
+    fn set_option(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<Option<String>> {
         let option = key.option.as_deref().unwrap_or(annotation.name);
         let is_native = self.table.is_native();
         let text = if is_native {
@@ -196,15 +241,15 @@ impl<'a> TableReader<'a> {
         let value = match (&key.values, &key.pattern) {
             (Some(values), _) => values.get(&text.to_lowercase()).cloned().unwrap_or_default(),
             _ if text.is_empty() || (is_long && !is_address_list) => Value::Null,
-            (_, Some(pattern)) => self.matches(pattern, text).then_some(text).into(),
+            (_, Some(pattern)) => self.matches(pattern, text)?.then_some(text).into(),
             _ if is_native && key.form == Form::Boolean => values::switch(text).into(),
             _ if is_native && option == "cors-methods" => forms::names(annotation.list())
                 .map(|names| names.iter().map(|name| spellings::method(name)).collect::<Value>())
                 .into(),
             // Findings refer to a snippet's line numbers, so its leading blank lines stay.
             _ if is_native && nginx_snippets::NATIVE_KEYS.contains(&option) => annotation.text.as_str().into(),
-            _ if key.form == Form::Plugins => self.plugins(annotation),
-            _ => forms::parse(&key.form, annotation, self.input)?,
+            _ if key.form == Form::Plugins => self.plugins(annotation)?,
+            _ => forms::parse(&key.form, annotation, self.input, &self.progress.variables)?,
         };
         let most = positive(key.max).unwrap_or(if key.form == Form::Size { 1 << 60 } else { (1 << 31) - 1 });
         if key.form != FormName::None && value.as_u64().is_some_and(|number| !(key.min..=most).contains(&number)) {
@@ -215,12 +260,12 @@ impl<'a> TableReader<'a> {
             };
             return Ok(Some(format!(
                 "{}, from {} to {most}{unit}",
-                self.expected(key),
+                self.expected(key)?,
                 key.min
             )));
         }
         if value.is_null() {
-            return Ok(Some(self.expected(key)));
+            return Ok(Some(self.expected(key)?));
         }
         if let Some(name) = required_header(option, &value) {
             return Ok(Some(format!("headers other than {name}, which cannot be removed")));
@@ -239,7 +284,7 @@ impl<'a> TableReader<'a> {
             let finding = Finding::invalid(message, "fix its entry in the setting annotation_vocabularies");
             self.close(finding.at_optional(self.input.field(annotation.key)));
         }
-        self.progress.is_extended |= !key.basic || (option.starts_with("backend-") && option != "backend-snippet");
+        self.progress.is_extended |= !plain::is_plain(option);
         self.options.set(option, &value)?;
         self.record_field(option, annotation.key);
         Ok(None)
@@ -257,41 +302,43 @@ impl<'a> TableReader<'a> {
         }
     }
 
-    fn plugins(&mut self, annotation: &Annotation<'_>) -> Value {
+    fn plugins(&mut self, annotation: &Annotation<'_>) -> Result<Value> {
         if let Some(items) = annotation.items {
-            return json!(check_forms::plugins(items));
+            return Ok(json!(check_forms::plugins(items)));
         }
 
-        let document = check_forms::plugin_document(annotation.text.trim()).unwrap_or_else(|| {
-            self.progress
-                .pending
-                .documents
-                .insert(annotation.key.to_owned(), annotation.text.clone());
-            self.input.resolved.documents[annotation.key].clone()
-        });
-        json!(document.as_array().and_then(|items| check_forms::plugins(items)))
+        let document = match check_forms::plugin_document(annotation.text.trim()) {
+            Some(document) => document,
+            None => self
+                .translation
+                .parse_yaml(annotation.key, &annotation.text)?
+                .unwrap_or_default(),
+        };
+        Ok(json!(document.as_array().and_then(|items| check_forms::plugins(items))))
     }
 
-    fn matches(&mut self, pattern: &str, text: &str) -> bool {
-        let request = [format!("^(?:{pattern})$"), text.to_owned()];
-        matches_ascii(&request[0], text).unwrap_or_else(|| {
-            self.progress.pending.matches.push(request.clone());
-            self.input.resolved.matches.contains(&request)
-        })
+    fn matches(&mut self, pattern: &str, text: &str) -> Result<bool> {
+        let whole_text = format!("^(?:{pattern})$");
+        match matches_ascii(&whole_text, text) {
+            Some(is_match) => Ok(is_match),
+            None => self.translation.matches_pattern(text, &whole_text),
+        }
     }
 
-    fn expected(&mut self, key: &Key) -> String {
+    fn expected(&mut self, key: &Key) -> Result<String> {
         if let Some(values) = &key.values {
-            return format!("one of {}", values.keys().cloned().collect::<Vec<_>>().join(", "));
+            return Ok(format!(
+                "one of {}",
+                values.keys().cloned().collect::<Vec<_>>().join(", ")
+            ));
         }
-        key.expected.clone().unwrap_or_else(|| {
-            let form = key.form.as_str();
-            self.progress.pending.forms.push(form.to_owned());
-            self.input.resolved.forms[form]["expected"]
-                .as_str()
-                .unwrap_or(form)
-                .to_owned()
-        })
+        if let Some(expected) = &key.expected {
+            return Ok(expected.clone());
+        }
+
+        let name = key.form.as_str();
+        let forms = FORMS.get(self.translation)?;
+        Ok(forms.get(name).map_or(name, |form| &form.expected).to_owned())
     }
 }
 
@@ -327,7 +374,7 @@ pub(super) fn excerpt(text: &str) -> String {
 }
 
 /// Returns `None` if the text or the pattern needs Unicode support.
-pub(super) fn matches_ascii(pattern: &str, text: &str) -> Option<bool> {
+fn matches_ascii(pattern: &str, text: &str) -> Option<bool> {
     thread_local! {
         static COMPILED: RefCell<BTreeMap<String, Option<Regex>>> = const { RefCell::new(BTreeMap::new()) };
     }

@@ -36,6 +36,16 @@ pub(crate) fn plain(option: &str, text: &str) -> String {
     rewritten.unwrap_or_else(|| text.to_owned())
 }
 
+/// Adds the unit to a timeout without one. HAProxy counts milliseconds and nginx seconds, so a response timeout below
+/// 1000 is meant as seconds.
+pub(crate) fn with_unit(option: &str, time: &str) -> String {
+    match time.parse::<u64>() {
+        Ok(number) if option == "timeout-server" && number < 1000 => format!("{time}s"),
+        Ok(_) => format!("{time}ms"),
+        Err(_) => time.to_owned(),
+    }
+}
+
 /// Browsers send the standard methods in upper case.
 pub(super) fn method(name: &str) -> String {
     let upper = name.to_ascii_uppercase();

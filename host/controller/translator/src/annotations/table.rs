@@ -2,7 +2,7 @@
 //!
 //! A table's `finish` selects the step that combines keys which depend on each other. Its `defaults` are typed options.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use route_options::Key;
 use serde::Deserialize;
@@ -11,12 +11,17 @@ use serde_json::Value;
 use super::{fields::PREFIX, list_source::ListSource};
 use crate::{
     options::OptionMap,
-    translation::{Query, Result, Translation},
+    translation::{Result, Setting, Translation},
 };
+
+const VOCABULARIES: Setting<Vocabularies> = Setting::new("annotation_vocabularies");
 
 /// The prefix that two controllers share.
 const LEGACY_PREFIX: &str = "ingress.kubernetes.io/";
 const NO_PREFIX: &str = "/";
+
+/// The tables, by the name of their library.
+pub(crate) type Vocabularies = BTreeMap<String, Table>;
 
 /// The library's schema for the setting rejects unknown fields.
 #[derive(Default, Deserialize)]
@@ -25,7 +30,7 @@ pub struct Table {
     rank: i64,
     prefixes: Vec<String>,
     fallback_prefixes: Vec<String>,
-    pub(super) defaults: OptionMap,
+    pub(crate) defaults: OptionMap,
     pub(super) finish: Option<FinishStep>,
     pub(super) keys: BTreeMap<String, Key>,
 }
@@ -51,11 +56,28 @@ pub(super) struct Annotation<'a> {
     pub(super) items: Option<&'a [Value]>,
 }
 
+/// Returns the tables, which all units of a configuration share.
+pub(crate) fn vocabularies(translation: &mut Translation) -> Result<Arc<Vocabularies>> {
+    VOCABULARIES.get(translation)
+}
+
+/// Returns the names of the native keys.
+pub(super) fn native_names(tables: &Vocabularies) -> impl Iterator<Item = &str> {
+    let native = tables.values().filter(|table| table.is_native());
+    native.flat_map(|table| table.keys.keys()).map(String::as_str)
+}
+
+/// Returns the row of a native key.
+pub(super) fn native_key<'a>(tables: &'a Vocabularies, name: &str) -> Option<&'a Key> {
+    let mut native = tables.values().filter(|table| table.is_native());
+    native.find_map(|table| table.keys.get(name))
+}
+
 /// Returns the annotations that a table may read, and the shadowed keys, each with the key that applies instead. A key
 /// with the legacy prefix or none is shadowed by the same name under a table's main prefix.
 pub(super) fn candidates<'a>(
     annotations: &'a OptionMap,
-    tables: &[Table],
+    tables: &[&Table],
 ) -> (Vec<Annotation<'a>>, BTreeMap<String, String>) {
     let mut found = Vec::new();
     let mut shadowed = BTreeMap::new();
@@ -97,8 +119,8 @@ pub(super) fn candidates<'a>(
 
 /// Returns the rank of the table that reads the legacy prefix: the table that knows the most keys under that prefix.
 /// The first one wins a tie.
-pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[Table]) -> Option<i64> {
-    let known = |table: &&Table| {
+pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[&Table]) -> Option<i64> {
+    let known = |table: &&&Table| {
         let shared = annotations
             .iter()
             .filter(|annotation| annotation.prefix != NO_PREFIX && table.falls_back_to(annotation.prefix));
@@ -115,7 +137,7 @@ pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[Table]) ->
 }
 
 /// Returns the prefix and the name of a key.
-fn split(key: &str) -> (&str, &str) {
+pub(super) fn split(key: &str) -> (&str, &str) {
     key.rfind('/').map_or((NO_PREFIX, key), |slash| key.split_at(slash + 1))
 }
 
@@ -154,12 +176,6 @@ impl Table {
             keys,
             ..Self::default()
         }
-    }
-
-    /// Returns the tables with only the rows for these keys, because reading all rows would cost more than the rest.
-    pub(crate) fn read_for_keys(translation: &mut Translation, annotations: &OptionMap) -> Result<Vec<Self>> {
-        let names: Vec<_> = annotations.keys().map(|key| split(key).1.to_owned()).collect();
-        translation.get(Query::tables(&names))
     }
 
     /// Returns whether the key with this name restricts access.

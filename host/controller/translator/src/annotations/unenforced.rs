@@ -6,15 +6,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    Table, basic,
     fields::PREFIX,
     restricting::{FOREIGN_REFERENCES, names_access_control, restricts_in_controller, suggests_restriction},
+    table::{native_names, vocabularies},
 };
 use crate::{
     options::{self, OptionMap},
     translation::{
-        Detail, Finding, Metadata, Query, Reason, Result, Translation, annotation_field, controller_key_name, pair,
+        Detail, Finding, Metadata, Reason, Resource, Result, Translation, annotation_field, controller_key_name, pair,
         policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
+        settings::{UNENFORCED_ACCESS_CONTROL, UnenforcedAccess},
         to_text,
     },
 };
@@ -70,19 +71,8 @@ pub(super) fn name_under_similar_prefix(key: &str) -> Option<&str> {
     (prefix.as_str() != PREFIX).then(|| &key[prefix.end()..])
 }
 
-pub(super) fn native_names(translation: &mut Translation) -> Result<Vec<String>> {
-    translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))
-}
-
 /// Returns the native name that an unknown one most likely means.
 pub(super) fn meant_name(translation: &mut Translation, name: &str) -> Result<Option<String>> {
-    let names: Vec<String> = options::restricting_options()
-        .chain(native_names(translation)?)
-        .collect();
-    let known: Vec<&str> = basic::names()
-        .chain([POLICY_ANNOTATION])
-        .chain(names.iter().map(String::as_str))
-        .collect();
     if ["auth-type", "auth-secret", "basic-auth"].contains(&name) {
         return Ok(Some("basic-auth-secret".to_owned()));
     }
@@ -93,11 +83,13 @@ pub(super) fn meant_name(translation: &mut Translation, name: &str) -> Result<Op
         _ if names_a_policy(name) => Some(POLICY_ANNOTATION),
         _ => None,
     };
-    Ok(closest(translation, name, &known)?.or(by_word.map(str::to_owned)))
-}
 
-fn closest(translation: &mut Translation, name: &str, candidates: &[&str]) -> Result<Option<String>> {
-    translation.get(Query::filter("closest_name", json!([name, candidates])))
+    let tables = vocabularies(translation)?;
+    let restricting: Vec<_> = options::restricting_options().collect();
+    let mut known = vec![POLICY_ANNOTATION];
+    known.extend(restricting.iter().map(String::as_str));
+    known.extend(native_names(&tables));
+    Ok(translation.closest_name(name, &known)?.or(by_word.map(str::to_owned)))
 }
 
 fn is_native_restriction(name: &str, text: &str) -> bool {
@@ -136,7 +128,9 @@ fn classify(translation: &mut Translation, key: &str, all: &OptionMap) -> Result
     } else if let Some(name) = controller_key_name(key) {
         let restricts = restricts_in_controller(key, name, text, all);
         if !restricts && !CONTROLLER_NAMES.contains(&name) {
-            meant = closest(translation, name, &CONTROLLER_NAMES)?.map(|closest| key.replace(name, &closest));
+            meant = translation
+                .closest_name(name, &CONTROLLER_NAMES)?
+                .map(|closest| key.replace(name, &closest));
         }
         restricts || meant.is_some()
     } else {
@@ -160,12 +154,13 @@ fn classify(translation: &mut Translation, key: &str, all: &OptionMap) -> Result
 }
 
 /// Reads the annotations or the labels of an object that may ask for access control.
-fn read_suspects(translation: &mut Translation, object: &Query, field: &str) -> Result<OptionMap> {
-    let keys: Vec<String> = translation.get(object.clone().keys().field(&["metadata", field]))?;
+fn read_suspects(translation: &mut Translation, resource: Resource, object: &[&str], field: &str) -> Result<OptionMap> {
+    let keys = translation.object_keys(resource, object, &["metadata", field])?;
+
     let mut suspects = OptionMap::new();
     for key in keys.into_iter().filter(|key| is_suspect(key)) {
-        let value = translation.value(object.clone().field(&["metadata", field, &key]));
-        suspects.insert(key, value);
+        let value = translation.object_field(resource, object, &["metadata", field, &key])?;
+        suspects.insert(key, value.unwrap_or_default());
     }
     Ok(suspects)
 }
@@ -220,9 +215,10 @@ impl UnenforcedKeys {
         namespace: &str,
         name: &str,
     ) -> Result<Self> {
-        let object = Query::object(&format!("{}s", kind.to_ascii_lowercase()), &[namespace, name]);
-        let annotations = read_suspects(translation, &object, "annotations")?;
-        let labels = read_suspects(translation, &object, "labels")?.into();
+        let resource = Resource::find(kind).ok_or_else(|| format!("a parent cannot have the kind {kind}"))?;
+        let annotations = read_suspects(translation, resource, &[namespace, name], "annotations")?;
+        let labels = read_suspects(translation, resource, &[namespace, name], "labels")?.into();
+
         let found = Self::find(translation, &annotations, &labels, |_| false)?;
         Ok(found.on(kind, &format!("{namespace}/{name}")))
     }
@@ -251,15 +247,12 @@ impl UnenforcedKeys {
         namespace: &str,
         name: &str,
     ) -> Result<Self> {
-        let object = Query::object("services", &[namespace, name]);
-        let annotations = read_suspects(translation, &object, "annotations")?;
-        let labels = read_suspects(translation, &object, "labels")?.into();
+        let annotations = read_suspects(translation, Resource::Services, &[namespace, name], "annotations")?;
+        let labels = read_suspects(translation, Resource::Services, &[namespace, name], "labels")?.into();
 
-        let mut tables = Vec::new();
-        if user == "Ingress" && !annotations.is_empty() && translation.count_vocabularies()? > 1 {
-            tables = Table::read_for_keys(translation, &annotations)?;
-        }
-        let is_handled = |key: &str| tables.iter().any(|table| table.service_key_restricts(key).is_some());
+        let tables = vocabularies(translation)?;
+        let is_handled =
+            |key: &str| user == "Ingress" && tables.values().any(|table| table.service_key_restricts(key).is_some());
         let found = Self::find(translation, &annotations, &labels, is_handled)?;
         Ok(found.on("Service", &format!("{namespace}/{name}")))
     }
@@ -305,7 +298,7 @@ impl UnenforcedKeys {
         };
         let field = Some(first.field.clone()).filter(|field| !field.is_empty());
 
-        let closes = translation.setting::<String>("unenforced_access_control")? != "serve";
+        let closes = UNENFORCED_ACCESS_CONTROL.value(translation)? == UnenforcedAccess::Close;
         let (reason, state, hint) = if closes {
             let hint = "correct, move or remove the key, or load a library that enforces it; if something else enforces \
                 it, list it in the hook `handled-annotations`";
@@ -338,7 +331,7 @@ mod tests {
     /// Returns whether a key closes a route without and with other access control.
     fn closes(annotations: &Value, labels: &Value) -> Value {
         let annotations = annotations.as_object().cloned().unwrap_or_default();
-        let translated = record(&json!({ "is-blank handled-annotations": true }), |translation| {
+        let translated = record(&json!({}), |translation| {
             let keys = UnenforcedKeys::find(translation, &annotations, labels, |_| false)?;
             Ok([Protection::None, Protection::Enforced].map(|protection| !keys.labels(protection).is_empty()))
         });

@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use super::{
-    basic,
     fields::PREFIX,
     restricting::FOREIGN_REFERENCES,
-    unenforced::{Protection, UnenforcedKeys, meant_name, name_under_similar_prefix, native_names},
+    table::{native_key, vocabularies},
+    unenforced::{Protection, UnenforcedKeys, meant_name, name_under_similar_prefix},
 };
 use crate::{
     ingress::owners::{MOVE_ANNOTATION, SHARE_ANNOTATION},
@@ -30,9 +30,7 @@ pub(crate) fn report(
     let claimed = translation.claimed_annotations()?;
     translation.spend_comparisons(annotations.len(), handled.len() + claimed.len())?;
     let is_handled = |key: &str| {
-        basic::is_basic(key)
-            || [SHARE_ANNOTATION, MOVE_ANNOTATION].contains(&key)
-            || handled.iter().chain(&claimed).any(|known| known == key)
+        [SHARE_ANNOTATION, MOVE_ANNOTATION].contains(&key) || handled.iter().chain(&claimed).any(|known| known == key)
     };
     let unenforced = UnenforcedKeys::find(translation, annotations, labels, is_handled)?;
     let closes = unenforced.report(translation, protection)?;
@@ -59,7 +57,7 @@ pub(crate) fn report(
     }
 
     report_foreign(translation, foreign);
-    report_unknown(translation, unknown)?;
+    report_unknown(translation, unknown);
     if !closes {
         report_labels(translation, annotations, labels)?;
     }
@@ -67,7 +65,8 @@ pub(crate) fn report(
 }
 
 fn is_native_name(translation: &mut Translation, name: &str) -> Result<bool> {
-    Ok(basic::names().any(|known| known == name) || native_names(translation)?.iter().any(|known| known == name))
+    let tables = vocabularies(translation)?;
+    Ok(native_key(&tables, name).is_some())
 }
 
 fn report_foreign(translation: &mut Translation, keys: KeyList) {
@@ -79,24 +78,13 @@ fn report_foreign(translation: &mut Translation, keys: KeyList) {
     }
 }
 
-fn report_unknown(translation: &mut Translation, keys: KeyList) -> Result<()> {
-    let Some((keys, field)) = keys.describe() else {
-        return Ok(());
-    };
-    let hint = if native_names(translation)?.is_empty() {
-        let names = basic::names().collect::<Vec<_>>().join(", ");
-        format!("load the library annotations, or use one of haptic.rs/{names}")
-    } else {
-        "`haptic docs reference/annotations` lists the keys".to_owned()
-    };
-
-    let finding = Finding::warning(
-        Reason::InvalidValue,
-        format!("unknown annotations have no effect: {keys}"),
-        &hint,
-    );
-    translation.warn(&finding.at(field).with_detail(Detail::UnknownKeys));
-    Ok(())
+fn report_unknown(translation: &mut Translation, keys: KeyList) {
+    if let Some((keys, field)) = keys.describe() {
+        let message = format!("unknown annotations have no effect: {keys}");
+        let hint = "`haptic docs reference/annotations` lists the keys";
+        let finding = Finding::warning(Reason::InvalidValue, message, hint);
+        translation.warn(&finding.at(field).with_detail(Detail::UnknownKeys));
+    }
 }
 
 /// Reports haptic's annotations that are written as labels. Other labels may be selectors.

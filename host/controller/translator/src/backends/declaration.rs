@@ -1,6 +1,8 @@
 //! Declares a backend with its servers. Templates print its lines, once for all backends without rules of their own.
 
-use haptic_model::translation::{self as host, Action};
+use std::sync::Arc;
+
+use haptic_model::translation::{self as host, MapEntries};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -11,11 +13,17 @@ use super::{
 use crate::{
     ingress::references::SHARED_SERVICES,
     options::OptionMap,
-    translation::{Collection, PartLabel, Query, Result, Translation, parse, to_text},
+    services::{EndpointSlice, ServiceSpec},
+    translation::{Collection, PartLabel, Resource, Result, Setting, Translation, parse, settings::EXTERNAL_NAMES},
 };
 
 /// The lines of the HTTP backends without rules of their own, by `plain` or `timed`.
 const COMMON_LINES: Collection<(String,), Lines> = Collection::new("_backend-lines");
+
+const AFFINITY_COOKIE_KEY: Setting<Option<String>> = Setting::new("affinity_cookie_key");
+const HTTP2_CHECK_MILLISECONDS: Setting<u64> = Setting::new("http2_check_milliseconds");
+const SERVER_WEIGHT: Setting<u64> = Setting::new("server_weight");
+const USE_APP_PROTOCOL: Setting<bool> = Setting::new("use_app_protocol");
 
 /// The hook for the backends of all routes, and the hook and the snippet for those of Ingresses.
 const ROUTE_HOOKS: [&str; 1] = ["route-backend"];
@@ -33,7 +41,7 @@ pub(crate) enum BackendOwner {
     Template,
 }
 
-/// The argument of the snippet `_lookup-backend-lines`.
+/// The argument of the snippet `_backend-lines`.
 #[derive(Serialize)]
 struct LineRequest<'a> {
     is_http: bool,
@@ -44,7 +52,7 @@ struct LineRequest<'a> {
 }
 
 /// The lines around the operator's own, and what all of them mean for HTTP/2 servers.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Lines {
     before: Vec<String>,
     after: String,
@@ -56,7 +64,7 @@ struct Lines {
 struct Section<'a> {
     resolved: &'a ResolvedBackend,
     lines: String,
-    weight: Value,
+    weight: u64,
     /// The interval of the check that takes a dead HTTP/2 server out of the rotation.
     check_milliseconds: Option<u64>,
 }
@@ -79,7 +87,7 @@ pub(crate) fn publish_common_lines(translation: &mut Translation) -> Result<()> 
 /// Declares the backend for a Service that options name. The key has its namespace, name, port and variant.
 pub(crate) fn declare_shared(translation: &mut Translation, key: Value) -> Result<()> {
     let key: (String, String, u64, String) = parse(&key)?;
-    let policy = into_map(SHARED_SERVICES.find(translation, &key).unwrap_or_default());
+    let policy = into_map(SHARED_SERVICES.first(translation, &key)?.unwrap_or_default());
 
     let (namespace, service, port, variant) = key;
     let name = format!("{namespace}_-_{service}_{port}:{variant}");
@@ -126,13 +134,13 @@ pub(crate) fn declare(translation: &mut Translation, backend: Backend, owner: Ba
         // HAProxy cannot send a stream to another HTTP/2 server, so a dead one must leave the rotation.
         let has_pods = resolved.external.is_none() && !backend.is_upstream;
         if has_pods && lines.allows_default_check && !has_flag(&resolved.keywords, "check") {
-            let interval: u64 = translation.setting("http2_check_milliseconds")?;
+            let interval = HTTP2_CHECK_MILLISECONDS.value(translation)?;
             check_milliseconds = (interval > 0).then_some(interval);
         }
     }
 
     let lines = [&lines.before.join("\n"), own_rules.as_str(), &lines.after].join("\n");
-    let weight = translation.value(Query::setting("server_weight"));
+    let weight = SERVER_WEIGHT.value(translation)?;
     let section = Section {
         resolved: &resolved,
         lines,
@@ -151,38 +159,35 @@ fn own_rules(translation: &mut Translation, backend: &Backend, owner: BackendOwn
         BackendOwner::Ingress => &INGRESS_HOOKS,
         BackendOwner::Route | BackendOwner::Template => &ROUTE_HOOKS,
     };
-    if hooks
-        .iter()
-        .all(|hook| translation.value(Query::is_blank(hook)) == true)
-    {
-        return Ok(String::new());
+    for hook in hooks {
+        if !translation.is_blank(hook)? {
+            return translation.evaluate("_own-rules", json!({ "wanted": backend, "owner": owner }));
+        }
     }
-
-    translation.get(Query::new("own-rules", "", json!([backend, owner])))
+    Ok(String::new())
 }
 
 fn read_service(translation: &mut Translation, backend: Backend, own_rules: String) -> Result<BackendInput> {
-    let key = [backend.namespace.as_str(), &backend.service];
-    let service = Query::object("services", &key);
-    let mut spec = translation.get::<Option<_>>(service.clone().field(&["spec"]))?;
-    if spec.is_none()
-        && !translation
-            .value(service.clone().field(&["metadata", "name"]))
-            .is_null()
-    {
-        spec = Some(super::ServiceSpec::default());
-    }
-
-    let mode = service.field(&["metadata", "annotations", "service.kubernetes.io/topology-mode"]);
+    let Backend { namespace, service, .. } = &backend;
+    let mode = ["metadata", "annotations", "service.kubernetes.io/topology-mode"];
     Ok(BackendInput {
-        service: spec,
-        topology_mode: translation.value(mode),
-        slices: translation.get(Query::objects("endpointslices", &key))?,
-        haproxy: translation.get(Query::haproxy_version())?,
-        use_app_protocol: translation.setting("use_app_protocol")?,
+        service: ServiceSpec::read(translation, namespace, service)?,
+        topology_mode: translation.object_field(Resource::Services, &[namespace, service], &mode)?,
+        slices: EndpointSlice::read_all(translation, namespace, service)?,
+        haproxy: translation.host.haproxy_version()?,
+        use_app_protocol: USE_APP_PROTOCOL.value(translation)?,
         backend,
         own_rules,
     })
+}
+
+/// Returns a map entry that exists only while a backend does.
+fn entry_for(backend: &str, value: &str) -> MapEntries {
+    MapEntries {
+        value: value.to_owned(),
+        backends: vec![backend.to_owned()],
+        ..MapEntries::default()
+    }
 }
 
 /// Selects the hop that retries the POST and PATCH requests of a backend on the statuses of its route.
@@ -214,14 +219,14 @@ fn has_flag(keywords: &OptionMap, name: &str) -> bool {
 // === impl LineRequest ===
 
 impl LineRequest<'_> {
-    fn find_or_render(&self, translation: &mut Translation, owner: BackendOwner) -> Result<Lines> {
+    fn find_or_render(&self, translation: &mut Translation, owner: BackendOwner) -> Result<Arc<Lines>> {
         if let Some(name) = self.common_name().filter(|_| owner != BackendOwner::Template)
-            && let Some(lines) = COMMON_LINES.first(translation, (name,))?
+            && let Some(lines) = COMMON_LINES.first_shared(translation, (name,))?
         {
             return Ok(lines);
         }
 
-        self.render(translation)
+        self.render(translation).map(Arc::new)
     }
 
     fn common_name(&self) -> Option<&'static str> {
@@ -235,7 +240,8 @@ impl LineRequest<'_> {
     }
 
     fn render(&self, translation: &mut Translation) -> Result<Lines> {
-        translation.get(Query::new("backend-lines", "", json!([self])))
+        let lines: Option<Lines> = translation.evaluate("_backend-lines", json!({ "request": self }))?;
+        Ok(lines.unwrap_or_default())
     }
 }
 
@@ -251,23 +257,25 @@ impl Section<'_> {
         } = self.resolved;
         let mut servers = Vec::new();
         if let Some(external) = external.as_ref().filter(|external| !external.is_address) {
-            servers.push(external.cache_server(translation));
+            servers.push(external.cache_server(translation)?);
         }
         for endpoint in endpoints {
             servers.push(self.server(endpoint));
             servers.extend(self.spare_server(translation, endpoint)?);
         }
-        translation.perform(Action::Backend {
+        translation.host.backend(&host::Backend {
             name,
-            keywords: json!(profile),
+            from: profile.from,
+            mode: profile.mode,
+            balance: &profile.balance,
+            hash_type: profile.hash_type,
             lines: &self.lines,
             servers,
         })?;
 
         if is_http2(keywords) {
             let scheme = if has_flag(keywords, "ssl") { "https" } else { "http" };
-            let entry = json!({ "key": name, "value": scheme, "backends": [name] });
-            translation.call("map_entry", "haptic-schemes.map", entry);
+            translation.declare_entry("haptic-schemes.map", name.to_owned(), &entry_for(name, scheme));
         }
         Ok(())
     }
@@ -284,8 +292,7 @@ impl Section<'_> {
                 self.declare(translation, &copy.name, &copy.servers)?;
                 if let Some(place) = copy.place.as_ref().filter(|place| !place.is_empty()) {
                     let key = format!("{}|{place}", backend.name);
-                    let entry = json!({ "key": key, "value": copy.name, "backends": [copy.name] });
-                    translation.call("map_entry", "nearby.map", entry);
+                    translation.declare_entry("nearby.map", key, &entry_for(&copy.name, &copy.name));
                 }
             }
             Ok(())
@@ -298,23 +305,21 @@ impl Section<'_> {
         if let Some(interval) = self.check_milliseconds {
             // With `port`, the check needs no TLS handshake.
             keywords.extend(into_map(json!({
-                "check": true, "port": endpoint.2, "inter": format!("{interval}ms"), "fastinter": "50ms", "fall": 2,
+                "check": true, "port": endpoint.port, "inter": format!("{interval}ms"), "fastinter": "50ms", "fall": 2,
                 "rise": 1,
             })));
         }
-        self.with_keywords(&endpoint.0, endpoint, keywords)
+        self.with_keywords(&endpoint.name, endpoint, keywords)
     }
 
     /// Returns the server that takes the requests while outlier detection has ejected all others. A cookie of its own lets
     /// affinity leave an ejected one.
     fn spare_server(&self, translation: &mut Translation, endpoint: &Server) -> Result<Option<host::Server>> {
-        let Server(.., Some(name)) = endpoint else {
+        let Some(name) = &endpoint.spare else {
             return Ok(None);
         };
-        let key = translation
-            .setting::<Option<String>>("affinity_cookie_key")?
-            .unwrap_or("haptic".to_owned());
-        let digest = to_text(&translation.value(Query::filter("hmac_sha256", json!([name, key]))));
+        let key = AFFINITY_COOKIE_KEY.get(translation)?;
+        let digest = translation.hmac_sha256(name, key.as_deref().unwrap_or("haptic"))?;
 
         let mut keywords = self.resolved.spare_keywords.clone();
         keywords.insert("cookie".to_owned(), digest.get(..16).into());
@@ -322,15 +327,14 @@ impl Section<'_> {
     }
 
     fn with_keywords(&self, name: &str, endpoint: &Server, mut keywords: OptionMap) -> host::Server {
-        let Server(_, address, port, is_disabled, _) = endpoint;
-        keywords.extend(into_map(
-            json!({ "weight": self.weight, "merge": true, "disabled": is_disabled }),
-        ));
+        keywords.insert("weight".to_owned(), self.weight.into());
+        keywords.insert("merge".to_owned(), true.into());
+        keywords.insert("disabled".to_owned(), endpoint.is_disabled.into());
         host::Server {
             name: name.to_owned(),
-            address: address.clone(),
-            port: port.clone(),
-            keywords: keywords.into(),
+            address: endpoint.address.clone(),
+            port: endpoint.port,
+            keywords,
         }
     }
 }
@@ -339,14 +343,13 @@ impl Section<'_> {
 
 impl ExternalName {
     /// Returns a server without weight, which keeps the name in HAProxy's DNS cache.
-    fn cache_server(&self, translation: &mut Translation) -> host::Server {
-        let family = translation.value(Query::setting("external_names").field(&["prefer"]));
-        let keywords = json!({ "weight": 0, "resolve_prefer": family });
-        host::Server {
+    fn cache_server(&self, translation: &mut Translation) -> Result<host::Server> {
+        let settings = EXTERNAL_NAMES.get(translation)?;
+        Ok(host::Server {
             name: "dns_cache".to_owned(),
             address: self.host.clone(),
-            port: self.port.clone(),
-            keywords,
-        }
+            port: self.port,
+            keywords: into_map(json!({ "weight": 0, "resolve_prefer": settings.prefer })),
+        })
     }
 }

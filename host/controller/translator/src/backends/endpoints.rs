@@ -2,14 +2,13 @@
 
 use std::net::IpAddr;
 
-use crate::translation::{Detail, Finding, Query, Reason, Result, Translation, decode, to_text};
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
-use super::{BackendInput, BackendKind, Outage, ResolvedBackend, ServiceSpec, rules::HaproxyVersion, shortened};
+use super::{BackendInput, BackendKind, Outage, ResolvedBackend, nearby, rules::HAPROXY_3_4, shortened};
 use crate::{
-    ingress::backend::nearby::{self, NearbyInput},
-    options::OptionMap,
+    services::{Conditions, Endpoint, EndpointSlice, ServiceSpec},
+    translation::{Detail, Finding, Reason, Result, Translation},
 };
 
 /// The keywords with which a server is ejected and returns.
@@ -23,54 +22,18 @@ const OUTLIER_KEYWORDS: [&str; 7] = [
     "slowstart",
 ];
 
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Slice {
-    address_type: Option<String>,
-    ports: Option<Vec<SlicePort>>,
-    endpoints: Option<Vec<Endpoint>>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
-struct SlicePort {
-    name: Value,
-    port: Value,
-    protocol: Option<String>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Endpoint {
-    addresses: Option<Vec<String>>,
-    conditions: Option<Conditions>,
-    target_ref: Option<Pod>,
-    hints: Option<OptionMap>,
-    zone: Value,
-    node_name: Value,
-}
-
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
-struct Conditions {
-    ready: Option<bool>,
-    serving: Option<bool>,
-    terminating: Option<bool>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Pod {
-    name: Option<String>,
-}
-
-/// A name, an address, a port, whether the server is disabled, and the name of its spare.
 #[derive(Serialize)]
-pub(super) struct Server(
-    pub(super) String,
-    pub(super) String,
-    pub(super) Value,
-    pub(super) bool,
-    pub(super) Option<String>,
-);
+pub(super) struct Server {
+    pub(super) name: String,
+    pub(super) address: String,
+    pub(super) port: i64,
+    pub(super) is_disabled: bool,
+    /// The name of the server that takes its requests while it is ejected.
+    pub(super) spare: Option<String>,
+}
+
+/// An endpoint, and the slice that has its ports.
+pub(super) type SliceEndpoint<'a> = (&'a EndpointSlice, &'a Endpoint);
 
 /// A copy of the backend with the endpoints that a zone or a node prefers.
 #[derive(Serialize)]
@@ -81,65 +44,51 @@ pub(super) struct NearbyCopy {
 }
 
 /// Puts the primary family first. A pod of a dual-stack Service is in a slice of each, and its first server counts.
-pub(super) fn sort(slices: &mut [Slice], family: &str) {
-    slices.sort_by_key(|slice| slice.address_type.as_deref() != Some(family));
+pub(super) fn sort(slices: &mut [EndpointSlice], family: &str) {
+    slices.sort_by_key(|slice| slice.address_type != family);
 }
 
-fn endpoints(slices: &[Slice]) -> impl Iterator<Item = &Endpoint> {
-    slices.iter().flat_map(|slice| &slice.endpoints).flatten()
-}
-
-fn port_to_text(port: &Value) -> String {
-    if port.is_null() { String::new() } else { to_text(port) }
-}
-
-/// Returns each slice that has the port, with its number there.
-fn with_port<'a>(slices: &'a [Slice], name: &'a str) -> impl Iterator<Item = (&'a Slice, &'a Value)> {
-    let is_wanted = move |slice_port: &&SlicePort| {
-        !slice_port.port.is_null()
-            && matches!(slice_port.protocol.as_deref(), None | Some("" | "TCP"))
-            && port_to_text(&slice_port.name) == name
-    };
-    let slices = slices
+fn endpoints(slices: &[EndpointSlice]) -> Vec<SliceEndpoint<'_>> {
+    let lists = slices
         .iter()
-        .filter(|slice| matches!(slice.address_type.as_deref(), Some("IPv4" | "IPv6")));
-    slices.flat_map(move |slice| {
-        slice
-            .ports
-            .iter()
-            .flatten()
-            .filter(is_wanted)
-            .map(move |slice_port| (slice, &slice_port.port))
-    })
+        .map(|slice| slice.endpoints.iter().map(move |endpoint| (slice, endpoint)));
+    lists.flatten().collect()
 }
 
-fn servers(slices: &[Slice], port_name: &str) -> Vec<Server> {
-    let has_ready = endpoints(slices).any(Endpoint::is_ready);
+/// Returns the numbers that a port has in a slice.
+fn port_numbers(slice: &EndpointSlice, name: &str) -> impl Iterator<Item = i64> {
+    let has_addresses = ["IPv4", "IPv6"].contains(&slice.address_type.as_str());
+    let ports = slice
+        .ports
+        .iter()
+        .filter(move |port| has_addresses && port.name == name);
+    ports
+        .filter(|port| ["", "TCP"].contains(&port.protocol.as_str()))
+        .filter_map(|port| port.port)
+}
+
+fn servers(endpoints: &[SliceEndpoint], port_name: &str) -> Vec<Server> {
+    let has_ready = endpoints.iter().any(|(_, endpoint)| endpoint.is_ready());
     let mut servers = Vec::new();
-    for (slice, port) in with_port(slices, port_name) {
-        for endpoint in slice.endpoints.iter().flatten() {
-            let Conditions {
-                serving, terminating, ..
-            } = endpoint.conditions.unwrap_or_default();
-            let address = endpoint.addresses.iter().flatten().next();
-            let Some(address) = address.filter(|_| endpoint.is_ready() || terminating == Some(true)) else {
-                continue;
+    for (slice, endpoint) in endpoints {
+        let Conditions {
+            serving, terminating, ..
+        } = endpoint.conditions;
+        let address = endpoint.addresses.first();
+        let Some(address) = address.filter(|_| endpoint.is_ready() || terminating == Some(true)) else {
+            continue;
+        };
+
+        for port in port_numbers(slice, port_name) {
+            let name = match endpoint.target_ref.name.as_str() {
+                "" => format!("{address}-{port}"),
+                pod => pod.to_owned(),
             };
-            let pod = endpoint
-                .target_ref
-                .as_ref()
-                .and_then(|pod| pod.name.clone())
-                .filter(|name| !name.is_empty());
-            let name = pod.unwrap_or_else(|| format!("{address}-{}", to_text(port)));
-            // A terminating endpoint is drained, unless it still serves and no other is ready.
-            let is_disabled = !endpoint.is_ready() && (serving == Some(false) || has_ready);
-            servers.push(Server(
-                shortened(name),
-                address.clone(),
-                port.clone(),
-                is_disabled,
-                None,
-            ));
+            servers.push(Server {
+                // A terminating endpoint is drained, unless it still serves and no other is ready.
+                is_disabled: !endpoint.is_ready() && (serving == Some(false) || has_ready),
+                ..Server::new(&shortened(name), address, port)
+            });
         }
     }
     servers
@@ -147,8 +96,8 @@ fn servers(slices: &[Slice], port_name: &str) -> Vec<Server> {
 
 /// Adds a backup server that is not observed for each endpoint, because HAProxy ejects even the last server.
 fn add_spares(resolved: &mut ResolvedBackend) {
-    for Server(name, .., spare) in &mut resolved.servers {
-        *spare = Some(shortened(format!("{name}:spare")));
+    for server in &mut resolved.servers {
+        server.spare = Some(shortened(format!("{}:spare", server.name)));
     }
     let keywords = &mut resolved.spare_keywords;
     keywords.clone_from(&resolved.keywords);
@@ -161,65 +110,82 @@ fn add_spares(resolved: &mut ResolvedBackend) {
     keywords.retain(|keyword, _| !OUTLIER_KEYWORDS.contains(&keyword.as_str()));
 }
 
+// === impl Server ===
+
 impl Server {
-    pub(super) fn new(name: &str, address: &str, port: &Value) -> Self {
-        Self(name.to_owned(), address.to_owned(), port.clone(), false, None)
+    pub(super) fn new(name: &str, address: &str, port: i64) -> Self {
+        Self {
+            name: name.to_owned(),
+            address: address.to_owned(),
+            port,
+            is_disabled: false,
+            spare: None,
+        }
+    }
+
+    fn has_ip_address(&self) -> bool {
+        self.address.parse::<IpAddr>().is_ok()
     }
 }
 
-impl Endpoint {
-    fn is_ready(&self) -> bool {
-        self.conditions.is_none_or(|conditions| conditions.ready != Some(false))
-    }
-}
+// === impl BackendInput ===
 
 impl BackendInput {
     pub(super) fn add_endpoints(
         &self,
         translation: &mut Translation,
         service: &ServiceSpec,
-        port_name: &Value,
+        port_name: &str,
         resolved: &mut ResolvedBackend,
     ) -> Result<Option<Outage>> {
         let backend = &self.backend;
-        let port_name = port_to_text(port_name);
-        resolved.servers = servers(&self.slices, &port_name);
-        if let Some(Server(_, address, ..)) = resolved
-            .servers
-            .iter()
-            .find(|server| server.1.parse::<IpAddr>().is_err())
-        {
+        let endpoints = endpoints(&self.slices);
+        resolved.servers = servers(&endpoints, port_name);
+        if let Some(Server { address, .. }) = resolved.servers.iter().find(|server| !server.has_ip_address()) {
             let message = format!(
                 "an endpoint of {} is skipped, because `{address}` is not an IP address",
                 backend.label()
             );
             let hint = "write its IP address, or use a Service of the type ExternalName";
             translation.warn(&Finding::warning(Reason::InvalidValue, message, hint));
-            resolved.servers.retain(|server| server.1.parse::<IpAddr>().is_ok());
+            resolved.servers.retain(Server::has_ip_address);
         }
         if resolved.keywords.contains_key("observe") {
             add_spares(resolved);
         }
-        if with_port(&self.slices, &port_name).next().is_none() && endpoints(&self.slices).any(Endpoint::is_ready) {
-            self.report_missing_port(translation, &port_name)?;
+
+        let has_port = self
+            .slices
+            .iter()
+            .any(|slice| port_numbers(slice, port_name).next().is_some());
+        if !has_port && endpoints.iter().any(|(_, endpoint)| endpoint.is_ready()) {
+            self.report_missing_port(translation, port_name)?;
         }
+
         if backend.gateway.is_some() || matches!(backend.kind, BackendKind::Plain | BackendKind::Timed) {
             // Pods in different zones must select the same server for a cookie or a hash.
             let blocking_directive = backend.hashing().or(resolved.rules.uncopyable(&self.own_rules));
-            resolved.copies = self.copies(translation, service, &port_name, blocking_directive)?;
+            resolved.copies = self.copies(translation, service, port_name, &endpoints, blocking_directive);
         }
-        let is_down = resolved.servers.iter().all(|Server(.., is_disabled, _)| *is_disabled);
-        let message = || format!("{} has no ready endpoint for port {}", backend.label(), backend.port);
-        Ok(is_down.then(|| Outage("NoReadyEndpoints", message())))
+
+        if resolved.servers.iter().any(|server| !server.is_disabled) {
+            return Ok(None);
+        }
+        let message = format!(
+            "{} has no ready endpoint for port {}",
+            backend.label(),
+            json!(backend.port)
+        );
+        Ok(Some(Outage("NoReadyEndpoints", message)))
     }
 
     fn report_missing_port(&self, translation: &mut Translation, wanted: &str) -> Result<()> {
-        let ports = self.slices.iter().flat_map(|slice| &slice.ports).flatten();
+        let ports = self.slices.iter().flat_map(|slice| &slice.ports);
         let others: Vec<_> = ports
-            .map(|port| port_to_text(&port.name))
-            .filter(|port_name| !port_name.is_empty() && port_name != wanted)
+            .map(|port| port.name.as_str())
+            .filter(|port_name| !port_name.is_empty() && *port_name != wanted)
             .collect();
-        let meant: Option<String> = translation.get(Query::filter("closest_name", json!([wanted, others])))?;
+        let meant = translation.closest_name(wanted, &others)?;
         let message = format!(
             "no IPv4 or IPv6 EndpointSlice of {} has a TCP port {}{}",
             self.backend.label(),
@@ -242,18 +208,12 @@ impl BackendInput {
         translation: &mut Translation,
         service: &ServiceSpec,
         port_name: &str,
+        endpoints: &[SliceEndpoint],
         blocking_directive: Option<&str>,
-    ) -> Result<Vec<NearbyCopy>> {
-        let distribution = service
-            .traffic_distribution
-            .clone()
-            .filter(|distribution| !distribution.is_empty());
-        let has_mode = self
-            .topology_mode
-            .as_str()
-            .is_some_and(|mode| !mode.is_empty() && !mode.eq_ignore_ascii_case("disabled"));
-        let is_requested = distribution.is_some() || has_mode;
-        let adds_backends = self.haproxy >= HaproxyVersion(3, 4);
+    ) -> Vec<NearbyCopy> {
+        let distribution = service.traffic_distribution.as_str();
+        let mode = self.topology_mode.as_deref().unwrap_or_default();
+        let is_requested = !distribution.is_empty() || !(mode.is_empty() || mode.eq_ignore_ascii_case("disabled"));
         if let Some(blocking_directive) = blocking_directive.filter(|_| is_requested) {
             let service = self.backend.label();
             let message =
@@ -261,25 +221,18 @@ impl BackendInput {
             let hint = "remove the affinity, hashing or directive, or accept requests across zones";
             translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint));
         }
-        let is_hinted = adds_backends && endpoints(&self.slices).any(|endpoint| endpoint.hints.is_some());
+
+        let is_hinted = self.haproxy >= HAPROXY_3_4 && endpoints.iter().any(|(_, endpoint)| endpoint.hints.is_some());
         if blocking_directive.is_some() || !(is_requested || is_hinted) {
-            return Ok(Vec::new());
+            return Vec::new();
         }
-        let slices = self.slices.iter().map(|slice| json!(slice)).collect();
-        let mut copies = Vec::new();
-        for group in nearby::groups(NearbyInput {
-            distribution,
-            slices,
-            adds_backends,
-        }) {
-            let slices: Vec<Slice> = decode(&Value::from(group.slices).to_string())?;
-            let name = shortened(format!("{}:{}", self.backend.name, group.name));
-            copies.push(NearbyCopy {
-                name,
-                place: group.place,
-                servers: servers(&slices, port_name),
-            });
-        }
-        Ok(copies)
+
+        let groups = nearby::groups(endpoints, distribution, self.haproxy);
+        let copies = groups.into_iter().map(|group| NearbyCopy {
+            name: shortened(format!("{}:{}", self.backend.name, group.name)),
+            place: group.place,
+            servers: servers(&group.endpoints, port_name),
+        });
+        copies.collect()
     }
 }

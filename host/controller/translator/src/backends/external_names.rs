@@ -1,10 +1,15 @@
 //! The names of ExternalName Services. HAProxy's resolver has no search domains.
 
-use crate::translation::{Finding, Query, Reason, Result, Stop, Translation, to_text};
 use route_model::text;
 
-use super::{Backend, Outage, ServiceSpec};
-use crate::destinations;
+use super::{Backend, Outage};
+use crate::{
+    destinations,
+    services::ServiceSpec,
+    translation::{Finding, Reason, Resource, Result, Setting, Stop, Translation, settings::EXTERNAL_NAMES},
+};
+
+const DNS_SERVERS: Setting<Vec<String>> = Setting::new("dns_servers");
 
 /// Qualifies a short name as a pod's DNS search list would, if it certainly names a Service, and warns if it only
 /// might. A Service in another namespace is not enough, because a tenant could then hijack a public name by creating
@@ -14,15 +19,16 @@ pub(super) fn complete(
     backend: &Backend,
     service: &ServiceSpec,
     host: String,
-) -> String {
-    let is_absolute = service.external_name.as_ref().is_some_and(|name| name.ends_with('.'));
-    if is_absolute || !is_valid(&host) {
-        return host;
+) -> Result<String> {
+    if service.external_name.ends_with('.') || !is_valid(&host) {
+        return Ok(host);
     }
-    let domain = to_text(&translation.value(Query::setting("external_names"))["cluster_domain"]);
+
+    let domain = &EXTERNAL_NAMES.get(translation)?.cluster_domain;
     if host.rsplit_once('.').is_some_and(|(_, last)| last == "svc") {
-        return format!("{host}.{domain}");
+        return Ok(format!("{host}.{domain}"));
     }
+
     let qualified = if host.contains('.') {
         host.clone()
     } else {
@@ -31,12 +37,10 @@ pub(super) fn complete(
     let mut labels = qualified.rsplit('.');
     let namespace = labels.next().unwrap_or_default();
     let name = labels.next().unwrap_or_default();
-    let exists = !translation
-        .value(Query::object("services", &[namespace, name]).field(&["spec"]))
-        .is_null();
+    let exists = translation.exists(Resource::Services, &[namespace, name])?;
     let full_name = format!("{qualified}.svc.{domain}");
     if exists && namespace == backend.namespace {
-        return full_name;
+        return Ok(full_name);
     }
     if exists || namespace == backend.namespace {
         let message = format!(
@@ -46,18 +50,18 @@ pub(super) fn complete(
         let hint = format!("write {full_name} for a Service, or end any other name with a dot");
         translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, &hint));
     }
-    host
+    Ok(host)
 }
 
 /// Rejects an invalid name, and reports one that leads into another namespace without permission.
 pub(super) fn check(translation: &mut Translation, backend: &Backend, host: &str) -> Result<Option<Outage>> {
-    let settings = translation.value(Query::setting("external_names"));
-    let has_own_dns = translation.value(Query::setting("dns_servers")).get(0).is_some();
-    let inside = |kind| host.strip_suffix(&format!(".{kind}.{}", to_text(&settings["cluster_domain"])));
+    let settings = EXTERNAL_NAMES.get(translation)?;
+    let has_own_dns = !DNS_SERVERS.get(translation)?.is_empty();
+    let inside = |kind| host.strip_suffix(&format!(".{kind}.{}", settings.cluster_domain));
     let owner = inside("svc")
         .or(inside("pod"))
         .and_then(|labels| labels.rsplit('.').next());
-    if owner.is_some_and(|owner| owner != backend.namespace) && settings["cross_namespace"] != true && !has_own_dns {
+    if owner.is_some_and(|owner| owner != backend.namespace) && !settings.cross_namespace && !has_own_dns {
         let message = format!("{} is an ExternalName for another namespace: {host}", backend.label());
         let hint = "set extraContext.external_names.cross_namespace; until then clients get 503";
         translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, hint));
@@ -85,8 +89,8 @@ pub(super) fn is_trusted(translation: &mut Translation, backend: &Backend, host:
         return Ok(true);
     }
 
-    let settings = translation.value(Query::setting("external_names"));
-    let suffix = format!(".svc.{}", to_text(&settings["cluster_domain"]));
+    let settings = EXTERNAL_NAMES.get(translation)?;
+    let suffix = format!(".svc.{}", settings.cluster_domain);
     let mut labels = host
         .strip_suffix(&suffix)
         .into_iter()
@@ -94,12 +98,11 @@ pub(super) fn is_trusted(translation: &mut Translation, backend: &Backend, host:
     let (Some(namespace), Some(name)) = (labels.next(), labels.next()) else {
         return Ok(false);
     };
-    if namespace != backend.namespace && settings["cross_namespace"] != true {
+    if namespace != backend.namespace && !settings.cross_namespace {
         return Ok(false);
     }
 
-    let spec = translation.value(Query::object("services", &[namespace, name]).field(&["spec"]));
-    Ok(!spec.is_null() && spec["type"] != "ExternalName")
+    Ok(ServiceSpec::read(translation, namespace, name)?.is_some_and(|service| !service.is_external()))
 }
 
 fn is_valid(host: &str) -> bool {

@@ -1,9 +1,9 @@
-//! The server keywords for the protocol of a backend. Lookups declare its CAs and client certificates.
+//! The server keywords for the protocol of a backend, with its CAs and client certificates.
 
-use crate::translation::{Detail, Finding, Query, Reason, Result, Translation};
+use crate::translation::{Detail, Finding, Reason, Result, Translation};
 use serde_json::{Value, json};
 
-use super::{Backend, BackendInput, BackendKind, GatewayUse, Outage, ServicePort, into_map};
+use super::{Backend, BackendInput, BackendKind, GatewayUse, Outage, into_map};
 use crate::{
     gateway::policies::BackendTlsPolicy,
     ingress::{
@@ -11,6 +11,8 @@ use crate::{
         trust::{self, SYSTEM_CA},
     },
     options::OptionMap,
+    secrets::{self, DataObject, OnInvalidPair},
+    services::ServicePort,
 };
 
 const CLEARTEXT_HTTP2: [&str; 3] = ["kubernetes.io/h2c", "h2c", "http2"];
@@ -50,7 +52,7 @@ pub(super) fn keywords(
         None if backend.kind == BackendKind::Tcp || (backend.policy.is_empty() && app_protocol.is_none()) => {
             Ok(OptionMap::new())
         }
-        None => connection().policy_keywords(translation, backend.policy.clone(), app_protocol),
+        None => connection().policy_keywords(translation, backend.policy.clone(), app_protocol)?,
     };
 
     if external.is_some()
@@ -73,13 +75,37 @@ fn report_external(translation: &mut Translation, backend: &Backend, keywords: &
     }
 }
 
+fn report_missing(translation: &mut Translation, file: &SecretFile) -> Outage {
+    let secret = file.secret.join("/");
+    let message = format!("Secret {secret} does not exist or has no {}", file.key);
+    let hint = "create the Secret and load the library ssl; until then clients get 503";
+    let option = if file.keyword == "crt" {
+        "backend-client-secret"
+    } else {
+        "backend-ca-secret"
+    };
+
+    let finding = Finding::warning(Reason::UnresolvedReference, &message, hint).with_detail(Detail::NotFound);
+    translation.warn_at_option(option, finding.referring_to("Secret", &secret));
+    Outage("SecretNotFound", message)
+}
+
+/// Declares the client certificate of a Gateway, which has checked its use of the Secret `NAMESPACE/NAME`.
+fn declare_gateway_client(translation: &mut Translation, reference: &str) -> Result<String> {
+    let (namespace, name) = reference.split_once('/').unwrap_or_default();
+    let secret = DataObject::secret(translation, namespace, name)?;
+    let secret =
+        secret.ok_or_else(|| format!("the client certificate of the Gateway, Secret {reference}, is missing"))?;
+    secret.declare_key_pair(translation, &secret.file_name(), OnInvalidPair::Fail)
+}
+
 impl Connection<'_> {
     fn policy_keywords(
         &self,
         translation: &mut Translation,
         policy: OptionMap,
         app_protocol: Option<String>,
-    ) -> Keywords {
+    ) -> Result<Keywords> {
         let protocol = backend::protocol(ProtocolInput {
             policy,
             app_protocol,
@@ -91,49 +117,34 @@ impl Connection<'_> {
         });
         if let Some(finding) = protocol.problem {
             translation.warn(&finding);
-            return Err(Outage("InvalidTLSSettings", finding.message));
+            return Ok(Err(Outage("InvalidTLSSettings", finding.message)));
         }
         let mut keywords = into_map(protocol.keywords.unwrap_or_default());
         let mut outage = None;
-        for SecretFile {
-            keyword,
-            secret: [namespace, secret],
-            key,
-            name,
-            is_optional,
-        } in protocol.files
-        {
-            // The path is null without the Secret, and empty without the key.
-            match translation.value(Query::new(
-                "secret-file",
-                &name,
-                json!([namespace, secret, key, keyword]),
-            )) {
-                Value::String(path) if !path.is_empty() => _ = keywords.insert(keyword.to_owned(), path.into()),
-                Value::String(_) if is_optional => {}
-                _ => {
-                    let message = format!("Secret {namespace}/{secret} does not exist or has no {key}");
-                    let hint = "create the Secret and load the library ssl; until then clients get 503";
-                    let option = if keyword == "crt" {
-                        "backend-client-secret"
+        for file in protocol.files {
+            let [namespace, name] = &file.secret;
+            let secret = DataObject::secret(translation, namespace, name)?;
+            let text = secret.as_ref().map(|secret| secret.text(&file.key)).transpose()?;
+            match secret.zip(text) {
+                Some((secret, text)) if !text.is_empty() => {
+                    let path = if file.keyword == "crt" {
+                        secret.declare_key_pair(translation, &file.name, OnInvalidPair::KeepLast)?
                     } else {
-                        "backend-ca-secret"
+                        translation.host.ca_file(&file.name, &text)?
                     };
-                    let finding =
-                        Finding::warning(Reason::UnresolvedReference, &message, hint).with_detail(Detail::NotFound);
-                    translation
-                        .warn_at_option(option, finding.referring_to("Secret", &format!("{namespace}/{secret}")));
-                    outage = Some(Outage("SecretNotFound", message));
+                    keywords.insert(file.keyword.to_owned(), path.into());
                 }
+                Some(_) if file.is_optional => {}
+                _ => outage = Some(report_missing(translation, &file)),
             }
         }
-        outage.map_or(Ok(keywords), Err)
+        Ok(outage.map_or(Ok(keywords), Err))
     }
 
     /// Returns the keywords for a Service that an option names. Its BackendTLSPolicy wins over the other options.
     fn shared_keywords(&self, translation: &mut Translation, app_protocol: Option<String>) -> Result<Keywords> {
         let Some(policy) = self.tls_policy(translation)? else {
-            return Ok(self.policy_keywords(translation, self.backend.policy.clone(), app_protocol));
+            return self.policy_keywords(translation, self.backend.policy.clone(), app_protocol);
         };
         if let Some(outage) = self.policy_outage(&policy) {
             let hint = format!("fix the policy; until then {} gets no requests", self.backend.label());
@@ -141,9 +152,9 @@ impl Connection<'_> {
             return Ok(Err(outage));
         }
 
-        let mut keywords = self.policy_keywords(translation, into_map(json!({ "protocol": "https" })), None);
+        let mut keywords = self.policy_keywords(translation, into_map(json!({ "protocol": "https" })), None)?;
         if let Ok(keywords) = &mut keywords {
-            keywords.extend(self.verification(translation, &policy));
+            keywords.extend(self.verification(translation, &policy)?);
         }
         Ok(keywords)
     }
@@ -181,19 +192,18 @@ impl Connection<'_> {
         let mut own = given.clone();
         own.retain(|field, _| policy.is_none() || field.starts_with("client"));
         own.insert("protocol".to_owned(), protocol.into());
-        let mut keywords = match self.policy_keywords(translation, own, None) {
+        let mut keywords = match self.policy_keywords(translation, own, None)? {
             Ok(keywords) => keywords,
             outage => return Ok(outage),
         };
         keywords.retain(|keyword, _| is_http || keyword != "alpn");
         if let Some(policy) = &policy {
-            keywords.extend(self.verification(translation, policy));
+            keywords.extend(self.verification(translation, policy)?);
         }
         if has_tls && !gateway.client.is_empty() && !keywords.contains_key("crt") {
-            // The Gateway has checked its use of the Secret.
             keywords.insert(
                 "crt".to_owned(),
-                translation.value(Query::new("gateway-client", &gateway.client, json!([]))),
+                declare_gateway_client(translation, &gateway.client)?.into(),
             );
         }
         // Few servers accept WebSockets over HTTP/2, and a port that declares it usually speaks HTTP/1.1 too.
@@ -204,7 +214,7 @@ impl Connection<'_> {
     }
 
     fn tls_policy(&self, translation: &mut Translation) -> Result<Option<BackendTlsPolicy>> {
-        let port = self.port.name.as_str().unwrap_or_default();
+        let port = &self.port.name;
         BackendTlsPolicy::for_port(translation, &self.backend.namespace, &self.backend.service, port)
     }
 
@@ -213,17 +223,18 @@ impl Connection<'_> {
         Some(Outage("InvalidBackendTLSPolicy", problem.1))
     }
 
-    fn verification(&self, translation: &mut Translation, policy: &BackendTlsPolicy) -> OptionMap {
+    fn verification(&self, translation: &mut Translation, policy: &BackendTlsPolicy) -> Result<OptionMap> {
         let file = format!("gateway_{}_{}_ca.pem", self.backend.namespace, policy.name);
         let authorities = if policy.uses_system_authorities {
-            SYSTEM_CA.into()
+            SYSTEM_CA.to_owned()
         } else {
-            translation.value(Query::new("ca-bundle", &file, json!(policy.authorities)))
+            let pem = secrets::join_pem(translation, &policy.authorities, "ca.crt")?;
+            translation.host.ca_file(&file, &pem)?
         };
         let name = &policy.hostname;
-        into_map(json!({
+        Ok(into_map(json!({
             "sni": format!("str({name})"), "check_sni": self.has_health_check.then_some(name),
             "verify": "required", "verifyhost": name, "ca_file": authorities,
-        }))
+        })))
     }
 }

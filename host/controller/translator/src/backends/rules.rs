@@ -1,7 +1,8 @@
 //! The rules in which a backend differs from a plain one. The snippet `_backend-rules` prints them.
 
 use crate::translation::{non_empty, pair};
-use serde::{Deserialize, Serialize};
+use haptic_model::MinorVersion;
+use serde::Serialize;
 use serde_json::Value;
 
 use super::{Backend, BackendKind};
@@ -21,9 +22,8 @@ const COPYABLE: [&str; 7] = [
     "timeout",
 ];
 
-/// The major and the minor version of HAProxy.
-#[derive(Clone, Copy, Default, PartialEq, PartialOrd, Deserialize)]
-pub(crate) struct HaproxyVersion(pub(super) u16, pub(super) u16);
+/// The first version that adds backends at run time, and that sets the connect and queue timeouts for each request.
+pub(super) const HAPROXY_3_4: MinorVersion = MinorVersion::new(3, 4);
 
 #[derive(Default, PartialEq, Serialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is one independent rule")]
@@ -74,7 +74,7 @@ struct RetryOn {
 }
 
 impl BackendRules {
-    pub(crate) fn for_backend(backend: &Backend, haproxy: HaproxyVersion) -> Self {
+    pub(crate) fn for_backend(backend: &Backend, haproxy: MinorVersion) -> Self {
         let mut rules = Self {
             is_misdirected: backend.kind == BackendKind::Misdirected,
             route_retry: backend
@@ -94,7 +94,7 @@ impl BackendRules {
         rules
     }
 
-    fn add_options(&mut self, options: Options, haproxy: HaproxyVersion) {
+    fn add_options(&mut self, options: Options, haproxy: MinorVersion) {
         self.note = options.request_header;
         self.directives.extend(options.backend_snippet);
         self.has_affinity = options.affinity_cookie.is_some();
@@ -119,7 +119,7 @@ impl BackendRules {
                 .unwrap_or(OUTLIER_HEALTH_CHECK_TIMEOUT)
         });
         // From 3.4 on, a rule sets the first two for each request.
-        let fixed = |time: Option<u64>| time.filter(|_| haproxy < HaproxyVersion(3, 4));
+        let fixed = |time: Option<u64>| time.filter(|_| haproxy < HAPROXY_3_4);
         let timeouts = [
             ("connect", fixed(options.connect_timeout)),
             ("queue", fixed(options.queue_timeout)),

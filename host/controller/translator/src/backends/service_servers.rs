@@ -1,13 +1,13 @@
 //! The servers that the macro `service_servers` writes into an operator's own backend.
 
-use crate::translation::{Finding, Reason, Result, Translation, to_text};
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use std::collections::{HashMap, HashSet};
 
-use super::{
-    Backend, BackendInput, BackendKind, ServicePort, ServiceSpec,
-    endpoints::{Server, Slice},
-    rules::HaproxyVersion,
+use serde::{Deserialize, Serialize};
+
+use super::{Backend, BackendInput, BackendKind, endpoints::Server};
+use crate::{
+    services::{EndpointSlice, PortReference, ServicePort, ServiceSpec},
+    translation::{Finding, Parsed, Reason, Result, Translation},
 };
 
 /// The name of the disabled placeholder server for a Service without endpoints. It lets HAProxy validate the server
@@ -21,14 +21,12 @@ const UNIQUE_KEYWORDS: [&str; 2] = ["id", "guid"];
 pub(crate) struct ServersCall {
     namespace: String,
     name: String,
-    /// The name or the number of the port.
-    port: Value,
+    port: PortReference,
     options: String,
     /// The pods that keep their sessions and get no new ones.
     drained: Vec<String>,
-    service: Option<ServiceSpec>,
-    slices: Vec<Slice>,
-    haproxy: HaproxyVersion,
+    service: Parsed<Option<ServiceSpec>>,
+    slices: Parsed<Vec<EndpointSlice>>,
 }
 
 /// The arguments of the function `server`.
@@ -36,7 +34,7 @@ pub(crate) struct ServersCall {
 pub(crate) struct PodServer {
     name: String,
     address: String,
-    port: Value,
+    port: i64,
     is_disabled: bool,
     options: String,
 }
@@ -50,8 +48,8 @@ pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<V
         drained,
         service,
         slices,
-        haproxy,
     } = call;
+    let service = service.0?;
     let port = match &service {
         Some(service) => find_port(translation, &format!("{namespace}/{name}"), service, port),
         None => Some(port),
@@ -68,29 +66,25 @@ pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<V
         let mut input = BackendInput {
             backend,
             service,
-            slices,
-            haproxy,
-            topology_mode: Value::Null,
+            slices: slices.0?,
+            haproxy: translation.host.haproxy_version()?,
+            topology_mode: None,
             own_rules: String::new(),
             use_app_protocol: false,
         };
         endpoints = super::resolve(translation, &mut input)?.servers;
     }
-    translation.spend_comparisons(endpoints.len(), endpoints.len() + drained.len())?;
     let mut servers = one_for_each_pod(endpoints);
     let options = shared_options(translation, options, servers.len());
+    let mut unknown: HashSet<_> = drained.iter().collect();
     for server in &mut servers {
-        let is_drained = drained.contains(&server.name);
-        server.options = if is_drained {
+        server.options = if unknown.remove(&server.name) {
             format!("{options} weight 0")
         } else {
             options.clone()
         };
     }
-    for pod in drained
-        .iter()
-        .filter(|pod| servers.iter().all(|server| server.name != **pod))
-    {
+    for pod in drained.iter().filter(|pod| unknown.contains(pod)) {
         let message = format!("`drained` names `{pod}`, which is not a pod of the Service");
         translation.warn(&Finding::warning(
             Reason::UnresolvedReference,
@@ -103,7 +97,7 @@ pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<V
         servers.push(PodServer {
             name,
             address: "127.0.0.1".to_owned(),
-            port: 1.into(),
+            port: 1,
             is_disabled: true,
             options,
         });
@@ -112,16 +106,21 @@ pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<V
 }
 
 /// Returns the name or number by which the Service has the port. A number may be written as text.
-fn find_port(translation: &mut Translation, label: &str, service: &ServiceSpec, wanted: Value) -> Option<Value> {
-    let is_tcp = |port: &&ServicePort| port.protocol != "UDP" && port.protocol != "SCTP";
-    let ports: Vec<_> = service.ports.iter().flatten().filter(is_tcp).collect();
-    if service.external_host().is_some() || ports.iter().any(|port| wanted.is_string() && port.name == wanted) {
+fn find_port(
+    translation: &mut Translation,
+    label: &str,
+    service: &ServiceSpec,
+    wanted: PortReference,
+) -> Option<PortReference> {
+    let ports: Vec<_> = service.tcp_ports().collect();
+    if service.is_external() || ports.iter().any(|port| port.is(&wanted)) {
         return Some(wanted);
     }
-    let wanted = to_text(&wanted);
-    if let Some(port) = ports.iter().find(|port| to_text(&port.port) == wanted) {
-        return Some(port.port.clone());
+    let wanted = wanted.to_string();
+    if let Some(port) = ports.iter().find(|port| port.port.to_string() == wanted) {
+        return Some(PortReference::Number(port.port));
     }
+
     let choices: Vec<_> = ports.into_iter().map(describe).collect();
     let hint = if choices.is_empty() {
         "give the Service a TCP port; until then clients get 503".to_owned()
@@ -137,12 +136,12 @@ fn find_port(translation: &mut Translation, label: &str, service: &ServiceSpec, 
 }
 
 fn describe(port: &ServicePort) -> String {
-    let mut text = to_text(&port.port);
-    if let Some(name) = port.name.as_str().filter(|name| !name.is_empty()) {
-        text += &format!(" or \"{name}\"");
+    let mut text = port.port.to_string();
+    if !port.name.is_empty() {
+        text += &format!(" or \"{}\"", port.name);
     }
-    if !port.target_port.is_null() && port.target_port != port.port {
-        text += &format!(" (target port {})", to_text(&port.target_port));
+    if ![PortReference::Missing, PortReference::Number(port.port)].contains(&port.target_port) {
+        text += &format!(" (target port {})", port.target_port);
     }
     text
 }
@@ -150,16 +149,18 @@ fn describe(port: &ServicePort) -> String {
 /// A pod can be in several EndpointSlices. Its first endpoint that is not disabled counts.
 fn one_for_each_pod(endpoints: Vec<Server>) -> Vec<PodServer> {
     let mut servers: Vec<PodServer> = Vec::new();
-    for Server(name, address, port, is_disabled, ..) in endpoints {
+    let mut positions = HashMap::new();
+    for endpoint in endpoints {
+        let position = *positions.entry(endpoint.name.clone()).or_insert(servers.len());
         let server = PodServer {
-            name,
-            address,
-            port,
-            is_disabled,
+            name: endpoint.name,
+            address: endpoint.address,
+            port: endpoint.port,
+            is_disabled: endpoint.is_disabled,
             options: String::new(),
         };
-        match servers.iter_mut().find(|known| known.name == server.name) {
-            Some(known) if known.is_disabled && !is_disabled => *known = server,
+        match servers.get_mut(position) {
+            Some(known) if known.is_disabled && !server.is_disabled => *known = server,
             Some(_) => {}
             None => servers.push(server),
         }

@@ -1,59 +1,68 @@
 //! The option `firewall`. An external agent runs the check, so it is not declared for the request host.
 
-use crate::translation::{Finding, Query, Reason, Result, Translation, to_text};
+use std::collections::BTreeMap;
+
 use route_model::Check;
-use serde_json::Value;
+use serde::Deserialize;
 
 use super::{CheckStage, DeclaredCheck};
 use crate::{
     dependencies::{Dependency, Purpose},
-    gateway::objects::items,
-    options::OptionMap,
+    translation::{Finding, Reason, Result, Setting, Translation},
 };
 
-/// Returns the check for an application, or `None` after a finding.
+const FIREWALL_AGENTS: Setting<BTreeMap<String, Agent>> = Setting::new("firewall_agents");
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Agent {
+    address: String,
+    applications: Vec<String>,
+}
+
+/// Returns the check for an application, or `None` after a finding. Of several agents, the first by name serves it.
 pub(super) fn resolve(translation: &mut Translation, application: &str) -> Result<Option<DeclaredCheck>> {
-    let application = application.to_owned();
-    let agents = translation.get::<OptionMap>(Query::setting("firewall_agents"))?;
-    let lists = agents.values().filter_map(|agent| agent["applications"].as_array());
-    let known: Vec<_> = lists.flatten().map(to_text).collect();
+    let agents = FIREWALL_AGENTS.get(translation)?;
+    let serving = agents
+        .values()
+        .find(|agent| agent.applications.iter().any(|name| name == application));
+    let Some(agent) = serving else {
+        translation.warn(&unknown_application(&agents, application));
+        return Ok(None);
+    };
+
+    let service = Dependency::from_url(translation, Purpose::Firewall, &format!("http://{}", agent.address))?;
+    Ok(Some(DeclaredCheck {
+        check: Check {
+            id: application.to_owned(),
+            name: Check::FIREWALL.to_owned(),
+            ..Check::default()
+        },
+        stage: CheckStage::Firewall,
+        limit: None,
+        callback: None,
+        cookie_domain: None,
+        services: service
+            .map(|service| service.named_by("firewall"))
+            .into_iter()
+            .collect(),
+    }))
+}
+
+fn unknown_application(agents: &BTreeMap<String, Agent>, application: &str) -> Finding {
+    let known: Vec<_> = agents
+        .values()
+        .flat_map(|agent| &agent.applications)
+        .map(String::as_str)
+        .collect();
     let hint = if known.is_empty() {
         "add it to the setting firewall_agents".to_owned()
-    } else if !known.contains(&application) {
+    } else {
         format!(
             "use one of {}, or add it to the setting firewall_agents",
             known.join(", ")
         )
-    } else {
-        let services = find_service(translation, &agents, &application)?.into_iter().collect();
-        let check = Check {
-            id: application,
-            name: Check::FIREWALL.to_owned(),
-            ..Check::default()
-        };
-        return Ok(Some(DeclaredCheck {
-            check,
-            stage: CheckStage::Firewall,
-            limit: None,
-            callback: None,
-            cookie_domain: None,
-            services,
-        }));
     };
     let message = format!("no firewall serves the application {application}");
-    translation.warn(&Finding::warning(Reason::UnresolvedReference, message, &hint));
-    Ok(None)
-}
-
-/// Returns the Service of the agent that serves an application. Of several agents, the first by name does.
-fn find_service(translation: &mut Translation, agents: &OptionMap, application: &str) -> Result<Option<Dependency>> {
-    let serves = |agent: &Value| items(&agent["applications"]).iter().any(|name| name == application);
-    let serving = agents.iter().filter(|(_, agent)| serves(agent));
-    let Some((_, agent)) = serving.min_by_key(|(name, _)| *name) else {
-        return Ok(None);
-    };
-
-    let url = format!("http://{}", to_text(&agent["address"]));
-    let dependency = Dependency::from_url(translation, Purpose::Firewall, &url)?;
-    Ok(dependency.map(|dependency| dependency.named_by("firewall")))
+    Finding::warning(Reason::UnresolvedReference, message, &hint)
 }

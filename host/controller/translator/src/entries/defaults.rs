@@ -4,12 +4,12 @@ use route_model::{AccessControl, Block, CLOSED_BACKEND, Check, OuterPolicy, Poli
 
 use crate::{
     annotations::{
-        Table,
         defaults::{DEFAULT_ACCESS, DefaultAccess, has_unsafe_host},
+        vocabularies,
     },
     checks,
     policies::outer,
-    translation::{Query, Result, Translation},
+    translation::{Result, Translation, settings::DEFAULT_ANNOTATIONS},
 };
 
 pub(super) struct DefaultProtection {
@@ -113,19 +113,14 @@ impl DefaultProtection {
 /// Returns whether a key of the defaults may restrict access. It reads no collection, so that other defaults leave a
 /// template free to declare routes before the hook `units`.
 fn may_restrict(translation: &mut Translation) -> Result<bool> {
-    let keys: Vec<String> = translation.get(Query::setting_keys("default_annotations"))?;
-    if keys.is_empty() {
+    let defaults = DEFAULT_ANNOTATIONS.get(translation)?;
+    if defaults.is_empty() {
         return Ok(false);
     }
 
-    let names: Vec<_> = keys
-        .iter()
-        .filter_map(|key| key.rsplit('/').next())
-        .map(str::to_owned)
-        .collect();
-    let tables: Vec<Table> = translation.get(Query::tables(&names))?;
-    let restricts = |name: &String| name.ends_with("snippet") || tables.iter().any(|table| table.restricts(name));
-    Ok(names.iter().any(restricts))
+    let tables = vocabularies(translation)?;
+    let mut names = defaults.keys().filter_map(|key| key.rsplit('/').next());
+    Ok(names.any(|name| name.ends_with("snippet") || tables.values().any(|table| table.restricts(name))))
 }
 
 fn has_blocks(policy: &Policy) -> bool {
@@ -141,9 +136,8 @@ mod tests {
     /// Declares a route under defaults whose unit has emitted `access`.
     fn declare(access: &Value, host: &str, targets: &Value) -> Translated {
         let world = json!({
-            "setting-keys annotation_vocabularies": ["haptic"],
-            "setting-keys default_annotations": ["haptic.rs/x"],
-            "tables  x": [{ "keys": { "x": { "access": true } } }],
+            "setting annotation_vocabularies": { "haptic": { "keys": { "x": { "access": true } } } },
+            "setting default_annotations": { "haptic.rs/x": "a" },
             "first default-access true": access,
         });
         let route = json!({ "name": "shop/web", "hosts": [host], "targets": targets });

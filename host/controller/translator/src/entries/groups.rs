@@ -1,40 +1,20 @@
 //! The entries of a route as arguments of `map_entry`. A value can be large, so those that share one form a group.
 
-use haptic_model::translation::Action;
+use haptic_model::translation::{MapEntries, Overflow};
 use route_model::{Candidate, MapEntry, RouteEntries};
-use serde::Serialize;
-use serde_json::{Value, json};
 
-use crate::{
-    is_default,
-    translation::{Result, Translation},
-};
+use crate::translation::{Result, Translation};
 
 const TABLE: &str = "routes.map";
 
-/// The common arguments, and the map and the key of each entry.
-pub(crate) struct EntryGroup(Arguments, Vec<(&'static str, String)>);
+/// How a long line of `routes.map` continues.
+pub(crate) const OVERFLOW: Overflow = Overflow {
+    prefix: "?",
+    skipped: "haptic-invalid||guard=1",
+};
 
-#[derive(Default, Serialize)]
-struct Arguments {
-    value: String,
-    #[serde(skip_serializing_if = "is_default")]
-    join: Option<char>,
-    #[serde(skip_serializing_if = "is_default")]
-    order: Vec<i64>,
-    #[serde(skip_serializing_if = "is_default")]
-    backends: Vec<String>,
-    #[serde(skip_serializing_if = "is_default")]
-    guard: bool,
-    #[serde(skip_serializing_if = "is_default")]
-    yields: bool,
-    #[serde(skip_serializing_if = "is_default")]
-    shadowed_by_guards: bool,
-    #[serde(skip_serializing_if = "is_default")]
-    condition: Option<String>,
-    #[serde(skip_serializing_if = "Value::is_null")]
-    overflow: Value,
-}
+/// The common arguments, and the map and the key of each entry.
+pub(crate) struct EntryGroup(MapEntries, Vec<(&'static str, String)>);
 
 pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<EntryGroup> {
     let RouteEntries {
@@ -46,11 +26,11 @@ pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<EntryGroup
         candidates,
         fragments,
     } = route;
-    let with_targets = |value| Arguments {
+    let with_targets = |value| MapEntries {
         value,
         order: order.clone(),
         backends: backends.clone(),
-        ..Arguments::default()
+        ..MapEntries::default()
     };
     let mut groups: Vec<EntryGroup> = Vec::new();
     for MapEntry { map, key, value, join } in entries {
@@ -63,13 +43,13 @@ pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<EntryGroup
         } else {
             let own = value.map_or_else(
                 || with_targets(common.clone()),
-                |value| Arguments {
+                |value| MapEntries {
                     value,
-                    ..Arguments::default()
+                    ..MapEntries::default()
                 },
             );
             groups.push(EntryGroup(
-                Arguments {
+                MapEntries {
                     join,
                     guard,
                     yields: yields && join.is_none(),
@@ -88,15 +68,14 @@ pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<EntryGroup
     } in candidates
     {
         let own = with_targets(value);
-        let overflow = overflow();
         let order = order.map_or(own.order, Vec::from);
-        let arguments = Arguments {
+        let arguments = MapEntries {
             join: Some('^'),
             order,
             guard,
             shadowed_by_guards,
             condition,
-            overflow,
+            overflow: Some(OVERFLOW),
             ..own
         };
         groups.push(EntryGroup(
@@ -112,17 +91,9 @@ pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<EntryGroup
     groups
 }
 
-/// Returns how a long line of `routes.map` continues.
-pub(crate) fn overflow() -> Value {
-    json!({ "prefix": "?", "skipped": "haptic-invalid||guard=1" })
-}
-
 pub(crate) fn declare_entries(translation: &mut Translation, groups: &[EntryGroup]) -> Result<()> {
     for EntryGroup(arguments, keys) in groups {
-        translation.perform(Action::MapEntries {
-            keys,
-            keywords: json!(arguments),
-        })?;
+        translation.host.map_entries(keys, arguments)?;
     }
     Ok(())
 }
@@ -130,9 +101,9 @@ pub(crate) fn declare_entries(translation: &mut Translation, groups: &[EntryGrou
 impl EntryGroup {
     pub(crate) fn single(map: &'static str, key: String, value: String) -> Self {
         Self(
-            Arguments {
+            MapEntries {
                 value,
-                ..Arguments::default()
+                ..MapEntries::default()
             },
             vec![(map, key)],
         )

@@ -1,13 +1,10 @@
 //! References to TLS Secrets and CA certificates.
 
-use crate::translation::{Authority, KeyPair, Query, Reason, Result, Revocations, Translation};
-use serde::{Deserialize, Serialize};
-
-use crate::gateway::{conditions::Problem, objects::Reference, permissions::Referrer};
-
-/// The resource, namespace and name of a Secret or ConfigMap whose text the templates read.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct CaSource(String, String, String);
+use crate::{
+    gateway::{conditions::Problem, objects::Reference, permissions::Referrer},
+    secrets::{DataObject, DataSource, Revocations},
+    translation::{Reason, Resource, Result, Translation},
+};
 
 /// The result of checking a reference to a TLS Secret. A Secret with unusable content exists and also has a problem.
 pub(crate) struct KeyPairCheck {
@@ -18,8 +15,8 @@ pub(crate) struct KeyPairCheck {
 /// The usable parts of a list of CA references.
 #[derive(Default)]
 pub(crate) struct CaReferences {
-    pub(crate) certificates: Vec<CaSource>,
-    pub(crate) revocations: Vec<CaSource>,
+    pub(crate) certificates: Vec<DataSource>,
+    pub(crate) revocations: Vec<DataSource>,
     pub(crate) problem: Option<Problem>,
     /// Why a revocation list is not usable.
     pub(crate) revocation_problem: Option<Problem>,
@@ -49,12 +46,14 @@ pub(crate) fn check_key_pair(
     if let Err(problem) = referrer.check_grant(translation, "Secret", namespace, name) {
         return missing(problem);
     }
-    let Some(KeyPair { error }) = translation.get(Query::key_pair(namespace, name))? else {
+    let Some(secret) = DataObject::secret(translation, namespace, name)? else {
         return missing(Problem(
             reason,
             format!("Secret {namespace}/{name} does not exist; create it"),
         ));
     };
+
+    let error = secret.key_pair_error(translation)?;
     let problem = error.map(|error| Problem(reason, format!("Secret {namespace}/{name} is not usable: {error}")));
     Ok(KeyPairCheck { exists: true, problem })
 }
@@ -79,8 +78,8 @@ pub(crate) fn check_ca_references(
             ))
         };
         let resource = match kind {
-            "Secret" if reference.is_core() => "secrets",
-            "ConfigMap" if reference.is_core() => "configmaps",
+            "Secret" if reference.is_core() => Resource::Secrets,
+            "ConfigMap" if reference.is_core() => Resource::ConfigMaps,
             _ => {
                 let message = format!("{label} cannot hold a CA certificate; refer to a ConfigMap or Secret");
                 all.problem = Some(Problem(wrong_kind, message));
@@ -91,11 +90,14 @@ pub(crate) fn check_ca_references(
             all.problem = Some(problem);
             continue;
         }
-        let Some(authority): Option<Authority> = translation.get(Query::authority(resource, namespace, name))? else {
+
+        let source = DataSource(resource, namespace.to_owned(), name.clone());
+        let Some(object) = source.read(translation)? else {
             all.problem = unusable("it does not exist");
             continue;
         };
-        let source = CaSource(resource.to_owned(), namespace.to_owned(), name.clone());
+
+        let authority = object.authority(translation)?;
         match authority.error {
             _ if !authority.has_certificates => all.problem = unusable("it has no key ca.crt"),
             Some(error) => all.problem = unusable(&error),

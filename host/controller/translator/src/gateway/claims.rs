@@ -1,6 +1,6 @@
 //! Accepts Gateways and ListenerSets, and claims their ports and host names.
 
-use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation};
+use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation, to_text};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -9,10 +9,11 @@ use crate::gateway::{
     certificates::check_key_pair,
     class::CLASSES,
     conditions::{Problem, report_failure},
-    objects::{GatewayInput, GatewaySpec, Listener, ProtocolFamily, Reference, read},
-    permissions::{Referrer, admits},
+    objects::{ApiObject, GatewayInput, GatewaySpec, Listener, ListenerSetSpec, ProtocolFamily, required},
+    permissions::{AllowedNamespaces, Referrer, admits, with_wildcards},
     ports::{PORT_REQUESTS, PortRequest, SET_PORT_REQUESTS, SetPortRequest},
     tenants,
+    tls::FrontendTls,
 };
 
 /// Each Gateway, by `NAMESPACE/NAME`.
@@ -32,18 +33,18 @@ pub(super) const WIDER_NAMES: Collection<(String, u64, String), bool> = Collecti
 pub(super) const PORT_CLAIMS: Collection<(String, u64, u64), PortClaim> = Collection::new("gateway-port-claims");
 
 /// The protocol family that an object requests for a port.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct PortClaim(pub(super) ProtocolFamily, pub(super) ListenerOwner);
 
 /// The settings of a Gateway that its listeners and ListenerSets depend on.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Gateway {
     pub(crate) namespace: String,
     pub(crate) problem: Option<Problem>,
     pub(crate) addresses: Vec<String>,
-    allowed_sets: Value,
-    pub(crate) frontend_tls: Value,
+    allowed_sets: AllowedNamespaces,
+    pub(crate) frontend_tls: FrontendTls,
     pub(crate) minimum_tls_version: Option<String>,
     /// The Secret with the client certificate for connections to backends, as `NAMESPACE/NAME`. Empty if there is none.
     pub(crate) client: String,
@@ -53,13 +54,13 @@ pub(crate) struct Gateway {
 pub(crate) const MINIMUM_TLS_VERSION: &str = "haptic.rs/minimum-tls-version";
 
 /// The result of attaching a ListenerSet to its Gateway.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ListenerSet {
     pub(crate) gateway: String,
     pub(crate) problem: Option<Problem>,
     /// For each listener, the reason why it cannot have its host name, or an empty string if it can. Set only for the
     /// ListenerSet of a tenant under the setting `untrusted_tenants`.
-    #[serde(rename = "verdicts", default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) host_conflicts: Option<Vec<String>>,
 }
 
@@ -67,36 +68,22 @@ pub(crate) struct ListenerSet {
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ListenerOwner(pub(crate) u8, pub(crate) String, pub(crate) String);
 
-pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn claim_for_gateway(translation: &mut Translation, object: ApiObject<GatewaySpec>) -> Result<()> {
     report_failure(translation);
-    let metadata = input.metadata()?;
-    let spec: GatewaySpec = input.spec()?;
+    let metadata = object.metadata()?;
+    let spec = object.spec()?;
+    let id = metadata.id();
+
     let mut gateway = Gateway {
         namespace: metadata.namespace.clone(),
-        allowed_sets: spec.allowed_listeners.namespaces("None"),
-        frontend_tls: spec.tls["frontend"].clone(),
-        minimum_tls_version: metadata
-            .annotation(MINIMUM_TLS_VERSION)
-            .map(crate::translation::to_text),
+        allowed_sets: spec.allowed_listeners.namespaces(AllowedNamespaces::None),
+        frontend_tls: spec.tls.frontend.clone(),
         ..Gateway::default()
     };
-    gateway.read_addresses(&spec);
-    if gateway
-        .minimum_tls_version
-        .take_if(|version| !["TLSv1.2", "TLSv1.3"].contains(&version.as_str()))
-        .is_some()
-    {
-        let message = format!("the annotation {MINIMUM_TLS_VERSION} must be TLSv1.2 or TLSv1.3");
-        gateway.problem = Some(Problem(Reason::Invalid, message));
-    }
-    let class = &spec.gateway_class_name;
-    if !spec.infrastructure.parameters_ref.is_empty() {
-        let message = "haptic has no Gateway parameters; remove spec.infrastructure.parametersRef";
-        gateway.problem = Some(Problem::new(Reason::InvalidParameters, message));
-    } else if CLASSES.find(translation, (class,)) != Some(true) {
-        let message = format!("GatewayClass {class} is not accepted; see its status");
-        gateway.problem = Some(Problem(Reason::InvalidParameters, message));
-    }
+    gateway.read_addresses(spec);
+    gateway.read_minimum_tls_version(metadata);
+    gateway.check_class(translation, spec)?;
+
     if spec.default_scope == "All" {
         let hint = "name the Gateway in the parentRefs of its routes";
         translation.warn(
@@ -104,63 +91,50 @@ pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInp
                 .at("spec.defaultScope"),
         );
     }
+
     if gateway.problem.is_none() {
-        let owner = ListenerOwner::from_gateway(&metadata);
-        gateway.claim_ports(translation, &metadata.id(), &owner, metadata.created(), &spec);
-        claim_hosts(translation, &metadata.id(), &owner, spec.listeners.iter());
+        let owner = ListenerOwner::from_gateway(metadata);
+        gateway.claim_ports(translation, &id, &owner, metadata.created(), &spec.listeners);
+        claim_hosts(translation, &id, &owner, spec.listeners.iter());
     }
-    let client = &spec.tls["backend"]["clientCertificateRef"];
-    if let Some(client) = read::<Option<Reference>>("spec.tls.backend.clientCertificateRef", client)? {
-        let referrer = Referrer {
-            kind: "Gateway",
-            namespace: &metadata.namespace,
-        };
-        gateway.client_problem =
-            check_key_pair(translation, referrer, &client, Reason::InvalidClientCertificateRef)?.problem;
-        if gateway.client_problem.is_none() {
-            gateway.client = format!("{}/{}", client.namespace_or(&metadata.namespace), client.name);
-        }
-    }
-    GATEWAYS.emit(translation, (metadata.id(),), &gateway);
+
+    gateway.read_client_certificate(translation, spec)?;
+    GATEWAYS.emit(translation, (id,), &gateway);
     Ok(())
 }
 
-pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    let parent: Reference = read("spec.parentRef", &input.item["spec"]["parentRef"])?;
+pub(crate) fn claim_for_set(
+    translation: &mut Translation,
+    input: GatewayInput<ApiObject<ListenerSetSpec>>,
+) -> Result<()> {
+    let metadata = input.item.metadata()?;
+    let Some(spec) = input.item.valid_spec() else {
+        return Ok(());
+    };
+
+    let parent = required("spec.parentRef", &spec.parent_ref)?;
     let id = format!("{}/{}", parent.namespace_or(&metadata.namespace), parent.name);
     let is_gateway = parent.is_gateway_api() && parent.kind_or("Gateway") == "Gateway";
-    let Some(gateway) = Gateway::find(translation, &id)?.filter(|_| is_gateway) else {
+    let Some(gateway) = GATEWAYS.first_shared(translation, (&id,))?.filter(|_| is_gateway) else {
         return Ok(());
     };
     report_failure(translation);
+
+    let problem = gateway.check_set(translation, &id, &metadata.namespace);
     let mut host_conflicts = None;
-    let problem = if !admits(
-        translation,
-        &gateway.allowed_sets,
-        &gateway.namespace,
-        &metadata.namespace,
-    ) {
-        let message =
-            format!("Gateway {id} does not allow ListenerSets of this namespace; see its spec.allowedListeners");
-        Some(Problem(Reason::NotAllowed, message))
-    } else if gateway.problem.is_some() {
-        Some(Problem(
-            Reason::ParentNotAccepted,
-            format!("Gateway {id} is not accepted; see its status"),
-        ))
-    } else {
-        let owner = ListenerOwner::from_set(&metadata);
-        let spec: GatewaySpec = input.spec()?;
+    if problem.is_none() {
+        let listeners = required("spec", &spec.listeners)?;
         if input.settings.untrusted_tenants && tenants::is_tenant(&id, &metadata.namespace) {
-            host_conflicts = tenants::sets::host_conflicts(translation, &id, &metadata.namespace, &spec.listeners)?;
+            host_conflicts = tenants::sets::host_conflicts(translation, &id, &metadata.namespace, listeners)?;
         }
-        gateway.claim_ports(translation, &id, &owner, metadata.created(), &spec);
+
+        let owner = ListenerOwner::from_set(metadata);
+        gateway.claim_ports(translation, &id, &owner, metadata.created(), listeners);
         let has_host = |index: usize| host_conflicts.as_ref().is_none_or(|all| all[index].is_empty());
-        let listeners = spec.listeners.iter().enumerate().filter(|(index, _)| has_host(*index));
-        claim_hosts(translation, &id, &owner, listeners.map(|(_, listener)| listener));
-        None
-    };
+        let with_hosts = listeners.iter().enumerate().filter(|(index, _)| has_host(*index));
+        claim_hosts(translation, &id, &owner, with_hosts.map(|(_, listener)| listener));
+    }
+
     let set = ListenerSet {
         gateway: id,
         problem,
@@ -172,7 +146,7 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
 
 /// Returns the listener host names that are wider than `host`: its wildcards, and then the empty name.
 pub(crate) fn wider_hosts(host: &str) -> impl Iterator<Item = String> {
-    crate::gateway::permissions::with_wildcards(host)
+    with_wildcards(host)
         .chain([String::new()])
         .filter(move |wider| wider != host)
 }
@@ -184,7 +158,7 @@ fn claim_hosts<'a>(
     all: impl Iterator<Item = &'a Listener>,
 ) {
     for listener in all {
-        let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else {
+        let (Some(family), Some(port)) = (listener.family(), listener.port_number()) else {
             continue;
         };
         HOST_CLAIMS.emit(translation, (id, port, family, &listener.hostname, owner.0), owner);
@@ -233,17 +207,75 @@ impl Gateway {
         }
     }
 
+    fn read_minimum_tls_version(&mut self, metadata: &Metadata) {
+        let Some(version) = metadata.annotation(MINIMUM_TLS_VERSION).map(to_text) else {
+            return;
+        };
+
+        if ["TLSv1.2", "TLSv1.3"].contains(&version.as_str()) {
+            self.minimum_tls_version = Some(version);
+        } else {
+            let message = format!("the annotation {MINIMUM_TLS_VERSION} must be TLSv1.2 or TLSv1.3");
+            self.problem = Some(Problem(Reason::Invalid, message));
+        }
+    }
+
+    fn check_class(&mut self, translation: &mut Translation, spec: &GatewaySpec) -> Result<()> {
+        let class = &spec.gateway_class_name;
+        if !spec.infrastructure.parameters_ref.is_empty() {
+            let message = "haptic has no Gateway parameters; remove spec.infrastructure.parametersRef";
+            self.problem = Some(Problem::new(Reason::InvalidParameters, message));
+        } else if CLASSES.first(translation, (class,))? != Some(true) {
+            let message = format!("GatewayClass {class} is not accepted; see its status");
+            self.problem = Some(Problem(Reason::InvalidParameters, message));
+        }
+        Ok(())
+    }
+
+    fn read_client_certificate(&mut self, translation: &mut Translation, spec: &GatewaySpec) -> Result<()> {
+        let field = &spec.tls.backend.client_certificate_ref;
+        let Some(client) = required("spec.tls.backend.clientCertificateRef", field)? else {
+            return Ok(());
+        };
+
+        let referrer = Referrer {
+            kind: "Gateway",
+            namespace: &self.namespace,
+        };
+        self.client_problem =
+            check_key_pair(translation, referrer, client, Reason::InvalidClientCertificateRef)?.problem;
+        if self.client_problem.is_none() {
+            self.client = format!("{}/{}", client.namespace_or(&self.namespace), client.name);
+        }
+        Ok(())
+    }
+
+    /// Returns why the ListenerSets of a namespace cannot attach.
+    fn check_set(&self, translation: &mut Translation, id: &str, namespace: &str) -> Option<Problem> {
+        if !admits(translation, &self.allowed_sets, &self.namespace, namespace) {
+            let message =
+                format!("Gateway {id} does not allow ListenerSets of this namespace; see its spec.allowedListeners");
+            return Some(Problem(Reason::NotAllowed, message));
+        }
+
+        if self.problem.is_some() {
+            let message = format!("Gateway {id} is not accepted; see its status");
+            return Some(Problem(Reason::ParentNotAccepted, message));
+        }
+        None
+    }
+
     fn claim_ports(
         &self,
         translation: &mut Translation,
         id: &str,
         owner: &ListenerOwner,
         created: &str,
-        spec: &GatewaySpec,
+        listeners: &[Listener],
     ) {
         let rank = owner.0;
-        for (index, listener) in spec.listeners.iter().enumerate() {
-            let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else {
+        for (index, listener) in listeners.iter().enumerate() {
+            let (Some(family), Some(port)) = (listener.family(), listener.port_number()) else {
                 continue;
             };
             PORT_CLAIMS.emit(translation, (id, port, rank), &PortClaim(family, owner.clone()));

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Collection, Phase, Query, Reason, Result, Translation};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::gateway::{
-    conditions::{ACCEPTED, Conditions, Problem},
-    objects::{GROUP, GatewayInput, read},
+use crate::{
+    gateway::{
+        conditions::{ACCEPTED, Conditions, Problem},
+        objects::{ApiObject, GROUP, GatewayInput, required},
+    },
+    translation::{Collection, Metadata, Parsed, Phase, Reason, Resource, Result, Translation},
 };
 
 /// Whether each GatewayClass of this controller is accepted, by name.
@@ -32,62 +35,88 @@ const FEATURES: &str = "BackendTLSPolicy GRPCRoute GRPCRouteNamedRouteRule GRPCR
 
 const SUPPORTED_VERSION: &str = "SupportedVersion";
 const RELEASES: [&str; 2] = ["v1.6", "v1.7"];
-const RESOURCES: &str = "backendtlspolicies gatewayclasses gateways grpcroutes httproutes listenersets referencegrants \
-    tcproutes tlsroutes";
+const RESOURCES: [Resource; 9] = [
+    Resource::BackendTlsPolicies,
+    Resource::GatewayClasses,
+    Resource::Gateways,
+    Resource::GrpcRoutes,
+    Resource::HttpRoutes,
+    Resource::ListenerSets,
+    Resource::ReferenceGrants,
+    Resource::TcpRoutes,
+    Resource::TlsRoutes,
+];
 
-pub(crate) fn accept(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct GatewayClassSpec {
+    parameters_ref: Parsed<Map<String, Value>>,
+}
+
+pub(crate) fn accept(translation: &mut Translation, input: GatewayInput<ApiObject<GatewayClassSpec>>) -> Result<()> {
+    let metadata = input.item.metadata()?;
+
     // The annotation divides the classes among installations that have the same controller name.
-    let installation = &input.item["metadata"]["annotations"]["haptic.rs/controller-namespace"];
-    if !installation.is_null() && *installation != input.settings.namespace {
+    let installation = metadata.annotation("haptic.rs/controller-namespace");
+    if installation.is_some_and(|namespace| *namespace != input.settings.namespace) {
         return Ok(());
     }
 
-    let parameters: Map<String, Value> = read("spec.parametersRef", &input.item["spec"]["parametersRef"])?;
+    let parameters = required("spec.parametersRef", &input.item.spec()?.parameters_ref)?;
     let message = "haptic has no GatewayClass parameters; remove spec.parametersRef";
     let problem = (!parameters.is_empty()).then(|| Problem::new(Reason::InvalidParameters, message));
     let mut conditions = Conditions::default();
     conditions.report(translation, ACCEPTED, problem.as_ref(), "");
-    check_versions(translation, &mut conditions);
+    check_versions(translation, &mut conditions)?;
+
     let features: Vec<_> = FEATURES.split(' ').map(|name| json!({ "name": name })).collect();
     translation.status(
         Phase::Rendered,
         json!({ "conditions": conditions, "supportedFeatures": features }),
     );
-    CLASSES.emit(translation, (input.metadata()?.name,), &problem.is_none());
+    CLASSES.emit(translation, (&metadata.name,), &problem.is_none());
     Ok(())
 }
 
 /// Adds `SupportedVersion`. Only the annotations of the CRDs have the version, and the library does not watch them,
 /// because that needs a further permission for the whole cluster.
-fn check_versions(translation: &mut Translation, conditions: &mut Conditions) {
-    let mut versions = BTreeSet::new();
+fn check_versions(translation: &mut Translation, conditions: &mut Conditions) -> Result<()> {
+    let versions = installed_versions(translation)?;
     let supported = RELEASES.join(" and ");
-    for resource in RESOURCES.split(' ') {
-        let query = Query::object("customresourcedefinitions", &[&format!("{resource}.{GROUP}")]);
-        let metadata = translation.value(query.field(&["metadata"]));
-        let version = metadata["annotations"][format!("{GROUP}/bundle-version")]
-            .as_str()
-            .unwrap_or("no version");
-        versions.extend((!metadata.is_null()).then(|| version.to_owned()));
-    }
     if versions.is_empty() {
         let message = format!(
             "haptic supports Gateway API {supported}; to compare the installed version, add \
              customresourcedefinitions to watchedResources"
         );
-        return conditions.push(SUPPORTED_VERSION, "Unknown", "VersionNotChecked".into(), &message);
+        conditions.push(SUPPORTED_VERSION, "Unknown", "VersionNotChecked".into(), &message);
+        return Ok(());
     }
-    let is_tested = versions.iter().all(|version| {
-        RELEASES
-            .iter()
-            .any(|release| version.starts_with(&format!("{release}.")))
-    });
+
+    let is_tested = versions.iter().all(|version| is_supported(version));
     let found = Vec::from_iter(versions).join(" and ");
     let message = format!("the CRDs have {found}, and are served with best effort; haptic supports {supported}");
-    conditions.add(
-        SUPPORTED_VERSION,
-        (!is_tested)
-            .then_some(Problem(Reason::UnsupportedVersion, message))
-            .as_ref(),
-    );
+    let problem = (!is_tested).then_some(Problem(Reason::UnsupportedVersion, message));
+    conditions.add(SUPPORTED_VERSION, problem.as_ref());
+    Ok(())
+}
+
+fn installed_versions(translation: &mut Translation) -> Result<BTreeSet<String>> {
+    let annotation = format!("{GROUP}/bundle-version");
+    let mut versions = BTreeSet::new();
+    for resource in RESOURCES {
+        let name = format!("{}.{GROUP}", resource.name());
+        let metadata: Option<Metadata> =
+            translation.object_field(Resource::CustomResourceDefinitions, &[&name], &["metadata"])?;
+        if let Some(metadata) = metadata {
+            let version = metadata.annotation(&annotation).and_then(Value::as_str);
+            versions.insert(version.unwrap_or("no version").to_owned());
+        }
+    }
+    Ok(versions)
+}
+
+fn is_supported(version: &str) -> bool {
+    RELEASES
+        .iter()
+        .any(|release| version.starts_with(&format!("{release}.")))
 }

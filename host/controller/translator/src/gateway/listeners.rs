@@ -6,8 +6,7 @@ mod tests;
 mod validation;
 
 use crate::annotations::unenforced::{Protection, UnenforcedKeys};
-use crate::translation::Query;
-use crate::translation::{Collection, Reason, Result, Translation};
+use crate::translation::{Collection, Metadata, Reason, Resource, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -17,9 +16,10 @@ use crate::gateway::{
     claims::{Gateway, HOST_CLAIMS, ListenerOwner, ListenerSet},
     conditions::{Problem, report_failure},
     objects::{
-        GatewayInput, GatewaySettings, GatewaySpec, Listener, ListenerMode, ProtocolFamily, Reference, or_default,
+        ApiObject, GatewayInput, GatewaySettings, GatewaySpec, Listener, ListenerMode, ListenerSetSpec, ProtocolFamily,
+        Reference, or_default, required,
     },
-    permissions::{covers, is_name},
+    permissions::{AllowedNamespaces, covers, is_name},
     ports::{GatewayPort, PORTS},
     tenants,
 };
@@ -44,11 +44,11 @@ pub(super) const SOCKETS: Collection<(String, u64, ListenerMode), SocketUser> = 
 const MODES: Collection<(String,), bool> = Collection::new("gateway-modes");
 
 /// The rank, namespace and name of a listener's object, and the listener's name.
-#[derive(Serialize)]
+#[derive(Clone, PartialEq, Serialize)]
 pub(super) struct SocketUser(u8, String, String, String);
 
 /// A Gateway or a ListenerSet, as routes attach to it.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RouteParent {
     pub(crate) gateway: String,
     pub(crate) client: String,
@@ -59,7 +59,7 @@ pub(crate) struct RouteParent {
 }
 
 /// A listener, reduced to the fields that decide whether a route attaches to it.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ParentListener {
     pub(crate) name: String,
     /// The listener's name in the route tables.
@@ -69,7 +69,7 @@ pub(crate) struct ParentListener {
     pub(crate) host: String,
     pub(crate) mode: ListenerMode,
     pub(crate) kinds: Vec<String>,
-    pub(crate) namespaces: Value,
+    pub(crate) namespaces: AllowedNamespaces,
     pub(crate) valid: bool,
     /// Whether it uses the HTTP or HTTPS port of the Ingresses instead of a port of its own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -80,7 +80,7 @@ pub(crate) struct ParentListener {
 }
 
 /// The result of validating one listener, from which its status is built.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ListenerReport {
     pub(crate) name: String,
@@ -92,7 +92,7 @@ pub(crate) struct ListenerReport {
     pub(crate) unresolved: Option<Problem>,
     pub(crate) overlap: Option<Problem>,
     /// The key of its socket in [`SOCKETS`].
-    pub(crate) socket: Option<(String, Value, ListenerMode)>,
+    pub(crate) socket: Option<(String, u64, ListenerMode)>,
     /// Whether HAProxy lacks that socket.
     #[serde(skip)]
     pub(crate) is_unbound: bool,
@@ -114,62 +114,50 @@ struct ObjectListeners<'a> {
     unenforced: UnenforcedKeys,
 }
 
-pub(crate) fn program_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    let Some(gateway) = Gateway::find(translation, &metadata.id())? else {
+pub(crate) fn program_gateway(
+    translation: &mut Translation,
+    input: GatewayInput<ApiObject<GatewaySpec>>,
+) -> Result<()> {
+    let metadata = input.item.metadata()?;
+    let id = metadata.id();
+    let Some(gateway) = Gateway::find(translation, &id)? else {
         return Ok(());
     };
     report_failure(translation);
-    let spec: GatewaySpec = input.spec()?;
-    let id = &metadata.id();
-    let owner = ListenerOwner::from_gateway(&metadata);
+
+    let spec = input.item.spec()?;
     let unenforced = find_gateway_keys(translation, &metadata.namespace, &metadata.name)?;
     unenforced.report(translation, Protection::Enforced)?;
-    let settings = &input.settings;
-    ObjectListeners {
-        id,
+
+    let listeners = ObjectListeners {
+        id: &id,
         gateway: &gateway,
-        owner,
+        owner: ListenerOwner::from_gateway(metadata),
         all: &spec.listeners,
-        settings,
+        settings: &input.settings,
         host_conflicts: None,
         unenforced,
-    }
-    .declare(translation)
+    };
+    listeners.declare(translation)
 }
 
-/// Returns the keys with which a Gateway and its class ask for access control.
-fn find_gateway_keys(translation: &mut Translation, namespace: &str, name: &str) -> Result<UnenforcedKeys> {
-    let mut keys = UnenforcedKeys::find_on_parent(translation, "Gateway", namespace, name)?;
-
-    let gateway = Query::object("gateways", &[namespace, name]);
-    let class: String = translation.get(gateway.field(&["spec", "gatewayClassName"]))?;
-    let class_metadata = translation.get(Query::object("gatewayclasses", &[&class]).field(&["metadata"]))?;
-    keys.extend(&UnenforcedKeys::find_on_enclosing(
-        translation,
-        "GatewayClass",
-        &class_metadata,
-    )?);
-    Ok(keys)
-}
-
-pub(crate) fn program_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    let Some(set) = ListenerSet::find(translation, &metadata)? else {
+pub(crate) fn program_set(
+    translation: &mut Translation,
+    input: GatewayInput<ApiObject<ListenerSetSpec>>,
+) -> Result<()> {
+    let metadata = input.item.metadata()?;
+    let Some(set) = ListenerSet::find(translation, metadata)? else {
         return Ok(());
     };
     let Some(gateway) = Gateway::find(translation, &set.gateway)? else {
         return Ok(());
     };
     report_failure(translation);
-    let spec = if set.problem.is_none() {
-        input.spec()?
-    } else {
-        GatewaySpec::default()
+
+    let all: &[Listener] = match set.problem {
+        None => required("spec", &input.item.spec()?.listeners)?,
+        Some(_) => &[],
     };
-    let owner = ListenerOwner::from_set(&metadata);
-    let settings = &input.settings;
-    let host_conflicts = set.host_conflicts;
 
     let mut unenforced =
         UnenforcedKeys::find_on_parent(translation, "ListenerSet", &metadata.namespace, &metadata.name)?;
@@ -177,16 +165,34 @@ pub(crate) fn program_set(translation: &mut Translation, input: GatewayInput) ->
     let (namespace, name) = set.gateway.split_once('/').unwrap_or_default();
     unenforced.extend(&find_gateway_keys(translation, namespace, name)?);
 
-    ObjectListeners {
+    let listeners = ObjectListeners {
         id: &set.gateway,
         gateway: &gateway,
-        owner,
-        all: &spec.listeners,
-        settings,
-        host_conflicts,
+        owner: ListenerOwner::from_set(metadata),
+        all,
+        settings: &input.settings,
+        host_conflicts: set.host_conflicts,
         unenforced,
-    }
-    .declare(translation)
+    };
+    listeners.declare(translation)
+}
+
+/// Returns the keys with which a Gateway and its class ask for access control.
+fn find_gateway_keys(translation: &mut Translation, namespace: &str, name: &str) -> Result<UnenforcedKeys> {
+    let mut keys = UnenforcedKeys::find_on_parent(translation, "Gateway", namespace, name)?;
+
+    let class: String = translation
+        .object_field(Resource::Gateways, &[namespace, name], &["spec", "gatewayClassName"])?
+        .unwrap_or_default();
+    let class_metadata: Metadata = translation
+        .object_field(Resource::GatewayClasses, &[&class], &["metadata"])?
+        .unwrap_or_default();
+    keys.extend(&UnenforcedKeys::find_on_enclosing(
+        translation,
+        "GatewayClass",
+        &class_metadata,
+    )?);
+    Ok(keys)
 }
 
 // === impl ParentListener ===
@@ -203,7 +209,7 @@ impl ParentListener {
             host: listener.hostname.clone(),
             mode: listener.mode(),
             kinds: report.kinds,
-            namespaces: listener.allowed_routes.namespaces("Same"),
+            namespaces: listener.allowed_routes.namespaces(AllowedNamespaces::Same),
             valid: false,
             shared: false,
             is_unused: false,
@@ -255,8 +261,8 @@ impl ObjectListeners<'_> {
 
         let mut checked = Vec::new();
         for (index, listener) in self.all.iter().enumerate() {
-            let port: Option<GatewayPort> = match listener.family() {
-                Some(_) if listener.port.is_i64() => PORTS.first(translation, (self.id, &listener.port))?,
+            let port = match (listener.family(), listener.port_number()) {
+                (Some(_), Some(number)) => PORTS.first(translation, (self.id, number))?,
                 _ => None,
             };
             let mut report = ListenerReport {
@@ -268,6 +274,7 @@ impl ObjectListeners<'_> {
             checked.push((listener, port, report));
         }
         self.add_certificates(translation, &mut checked)?;
+
         let mut entries = Vec::new();
         let mut sections = Vec::new();
         let mut reports = Vec::new();
@@ -279,10 +286,10 @@ impl ObjectListeners<'_> {
                 entries.extend(host_entries(listener, &port, &report.id));
                 if report.valid && port.shared.is_none() {
                     self.request_socket(translation, listener, &port);
-                    report.socket = Some((self.id.to_owned(), listener.port.clone(), listener.mode()));
+                    report.socket = Some((self.id.to_owned(), port.number, listener.mode()));
                 }
                 if port.http3 && listener.mode() == ListenerMode::Https {
-                    HTTP3_PORTS.insert(translation, (self.id, &listener.port));
+                    HTTP3_PORTS.insert(translation, (self.id, port.number));
                 }
             }
             let shared_mode = listener
@@ -305,6 +312,7 @@ impl ObjectListeners<'_> {
             sections.push(section);
             reports.push(report);
         }
+
         let parent = RouteParent {
             gateway: self.id.to_owned(),
             client: self.gateway.client.clone(),
@@ -339,7 +347,7 @@ impl ObjectListeners<'_> {
         let ListenerOwner(rank, namespace, name) = &self.owner;
         let mode = listener.mode();
         let user = SocketUser(*rank, namespace.clone(), name.clone(), listener.name.clone());
-        SOCKETS.emit(translation, (self.id, &listener.port, mode), &user);
+        SOCKETS.emit(translation, (self.id, port.number, mode), &user);
 
         MODES.insert(translation, (mode.name(),));
         if mode.terminates_tls() && port.client_validation.is_some() {
@@ -361,10 +369,10 @@ impl ObjectListeners<'_> {
         listener: &Listener,
         host: &str,
     ) -> Result<Option<ListenerOwner>> {
-        let Some(family) = listener.family() else {
+        let (Some(family), Some(port)) = (listener.family(), listener.port_number()) else {
             return Ok(None);
         };
-        HOST_CLAIMS.first(translation, (self.id, &listener.port, family, host))
+        HOST_CLAIMS.first(translation, (self.id, port, family, host))
     }
 }
 

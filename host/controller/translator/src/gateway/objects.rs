@@ -1,17 +1,34 @@
-//! The input of every unit, and the fields of Gateways and ListenerSets.
+//! The input of the units, and the fields of Gateways and ListenerSets.
 
-use crate::translation::{KeyPart, Metadata, Query, Result, Translation, parse, without_nulls};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::sync::Arc;
+
+use serde::{
+    Deserialize, Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
 use serde_json::{Map, Value};
 
-use crate::gateway::sharing::SharingSettings;
+use crate::{
+    gateway::{permissions::AllowedNamespaces, sharing::SharingSettings, tls::GatewayTls},
+    isolation::Isolation,
+    stages::UnitItem,
+    translation::{
+        KeyPart, Metadata, Parsed, Result, Setting, Translation, decode_set_fields, parse,
+        settings::{DEFAULT_ANNOTATIONS, GATEWAY_CONTROLLER, UNENFORCED_ACCESS_CONTROL, UnenforcedAccess},
+        without_nulls,
+    },
+};
 
 pub(crate) const GROUP: &str = "gateway.networking.k8s.io";
 
-pub(crate) struct GatewayInput {
-    /// The unit's object or key.
-    pub(crate) item: Value,
-    pub(crate) settings: GatewaySettings,
+const BIND_ADDRESS: Setting<Option<String>> = Setting::new("bind_address");
+const HTTP3: Setting<Http3> = Setting::new("http3");
+
+/// The argument of a unit's function.
+pub(crate) struct GatewayInput<T> {
+    /// The unit's object or key, without the fields that are null.
+    pub(crate) item: T,
+    pub(crate) settings: Arc<GatewaySettings>,
 }
 
 pub(crate) struct GatewaySettings {
@@ -20,14 +37,37 @@ pub(crate) struct GatewaySettings {
     pub(crate) controller: String,
     pub(crate) bind_address: Option<String>,
     pub(crate) untrusted_tenants: bool,
-    pub(crate) unenforced_access_control: String,
+    pub(crate) unenforced_access_control: UnenforcedAccess,
     /// Whether the setting `default_annotations` applies.
     pub(crate) has_defaults: bool,
     pub(crate) http3: bool,
     pub(crate) sharing: SharingSettings,
 }
 
-/// The spec of a Gateway or a ListenerSet.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Http3 {
+    enabled: bool,
+}
+
+/// An object with those fields of its spec that a step reads.
+#[derive(Default, Deserialize)]
+#[serde(default, bound = "S: DeserializeOwned + Default")]
+pub(crate) struct ApiObject<S = IgnoredAny> {
+    pub(crate) kind: String,
+    metadata: Parsed<Metadata>,
+    spec: Parsed<S>,
+}
+
+/// The spec of a ListenerSet. Its Gateway is known even if its listeners have the wrong form.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ListenerSetSpec {
+    pub(crate) parent_ref: Parsed<Reference>,
+    pub(crate) listeners: Parsed<Vec<Listener>>,
+}
+
+/// The spec of a Gateway, or of a ListenerSet in a step that treats both alike.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct GatewaySpec {
@@ -37,7 +77,7 @@ pub(crate) struct GatewaySpec {
     pub(crate) addresses: Vec<Address>,
     pub(crate) allowed_listeners: Allowed,
     pub(crate) infrastructure: Infrastructure,
-    pub(crate) tls: Value,
+    pub(crate) tls: GatewayTls,
     pub(crate) default_scope: String,
 }
 
@@ -77,7 +117,7 @@ pub(crate) struct Address {
     pub(crate) routability: String,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Infrastructure {
     pub(crate) labels: Map<String, Value>,
@@ -86,7 +126,7 @@ pub(crate) struct Infrastructure {
 }
 
 /// A reference to a parent, a backend, a certificate or a target.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Reference {
     pub(crate) group: Option<String>,
@@ -119,31 +159,68 @@ pub(crate) enum ListenerMode {
 
 // === impl GatewayInput ===
 
-impl GatewayInput {
-    pub(crate) fn read(translation: &mut Translation, item: Value) -> Result<Self> {
-        let settings = GatewaySettings {
-            namespace: translation.own_namespace()?,
-            controller: translation.setting("gateway_controller")?,
-            bind_address: translation.setting("bind_address")?,
-            untrusted_tenants: translation.setting("untrusted_tenants")?,
-            unenforced_access_control: translation.setting("unenforced_access_control")?,
-            has_defaults: !translation.default_annotations().is_empty() && translation.count_vocabularies()? > 0,
-            http3: translation.get(Query::setting("http3").field(&["enabled"]))?,
-            sharing: SharingSettings::read(translation)?,
-        };
+impl<T> GatewayInput<T> {
+    pub(crate) fn new(translation: &mut Translation, item: T) -> Result<Self> {
+        let settings = GatewaySettings::read(translation)?;
         Ok(Self { item, settings })
     }
+}
 
-    pub(crate) fn kind(&self) -> &str {
-        self.item["kind"].as_str().unwrap_or_default()
+impl<T: DeserializeOwned> UnitItem for GatewayInput<T> {
+    fn read(translation: &mut Translation, item: &str) -> Result<Self> {
+        Self::new(translation, decode_set_fields(item)?)
+    }
+}
+
+// === impl ApiObject ===
+
+impl<S> ApiObject<S> {
+    pub(crate) fn metadata(&self) -> Result<&Metadata> {
+        required("metadata", &self.metadata)
     }
 
-    pub(crate) fn metadata(&self) -> Result<Metadata> {
-        Ok(parse(&self.item["metadata"]).map_err(|error| format!("metadata: {error}"))?)
+    pub(crate) fn spec(&self) -> Result<&S> {
+        required("spec", &self.spec)
     }
 
-    pub(crate) fn spec<T: DeserializeOwned + Default>(&self) -> Result<T> {
-        read("spec", &self.item["spec"])
+    /// Returns `None` for a spec of the wrong form.
+    pub(crate) fn valid_spec(&self) -> Option<&S> {
+        self.spec.0.as_ref().ok()
+    }
+}
+
+/// Returns a part of an object. If it has the wrong form, the error starts with `field`.
+pub(crate) fn required<'a, T>(field: &str, part: &'a Parsed<T>) -> Result<&'a T> {
+    Ok(part.get().map_err(|error| format!("{field}: {error}"))?)
+}
+
+/// Returns the elements of a list that have the right form.
+pub(crate) fn valid_items<T>(list: &Parsed<Vec<Parsed<T>>>) -> impl Iterator<Item = &T> {
+    list.0.iter().flatten().flat_map(|element| &element.0)
+}
+
+// === impl GatewaySettings ===
+
+impl GatewaySettings {
+    /// Returns the settings, which are parsed once for each configuration.
+    pub(crate) fn read(translation: &mut Translation) -> Result<Arc<Self>> {
+        const NAME: &str = "gateway";
+        if let Some(known) = translation.host.parsed_settings().get(NAME) {
+            return Ok(known);
+        }
+
+        let settings = Arc::new(Self {
+            namespace: translation.own_namespace()?,
+            controller: GATEWAY_CONTROLLER.value(translation)?,
+            bind_address: BIND_ADDRESS.value(translation)?,
+            untrusted_tenants: Isolation::read(translation)? == Isolation::Strict,
+            unenforced_access_control: UNENFORCED_ACCESS_CONTROL.value(translation)?,
+            has_defaults: !DEFAULT_ANNOTATIONS.get(translation)?.is_empty(),
+            http3: HTTP3.get(translation)?.enabled,
+            sharing: SharingSettings::read(translation)?,
+        });
+        translation.host.parsed_settings().insert(NAME, Arc::clone(&settings));
+        Ok(settings)
     }
 }
 
@@ -166,6 +243,11 @@ pub(crate) fn items(list: &Value) -> &[Value] {
 // === impl Listener ===
 
 impl Listener {
+    /// Returns the port if it is a valid one.
+    pub(crate) fn port_number(&self) -> Option<u64> {
+        self.port.as_u64().filter(|port| (1..=65_535).contains(port))
+    }
+
     pub(crate) fn family(&self) -> Option<ProtocolFamily> {
         match self.protocol.as_str() {
             "HTTP" => Some(ProtocolFamily::Http),
@@ -189,11 +271,27 @@ impl Listener {
 // === impl Allowed ===
 
 impl Allowed {
-    /// Returns the field `namespaces`, with a default for its field `from`.
-    pub(crate) fn namespaces(&self, default: &str) -> Value {
-        let mut namespaces = self.namespaces.clone();
-        namespaces.entry("from").or_insert(default.into());
-        namespaces.into()
+    /// Returns the field `namespaces`, which is `default` without its field `from`.
+    pub(crate) fn namespaces(&self, default: AllowedNamespaces) -> AllowedNamespaces {
+        let Some(from) = self.namespaces.get("from") else {
+            return default;
+        };
+
+        match from.as_str() {
+            Some("All") => AllowedNamespaces::All,
+            Some("Same") => AllowedNamespaces::Same,
+            Some("None") => AllowedNamespaces::None,
+            Some("Selector") => match self
+                .namespaces
+                .get("selector")
+                .filter(|selector| selector.is_object())
+                .map(parse)
+            {
+                Some(Ok(selector)) => AllowedNamespaces::Selector { selector },
+                _ => AllowedNamespaces::Invalid,
+            },
+            _ => AllowedNamespaces::Invalid,
+        }
     }
 }
 

@@ -1,13 +1,22 @@
 //! ReferenceGrants, namespace selectors and the scope of host names.
 
-use crate::translation::{Query, Reason, Translation};
 use route_model::regex;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
-use crate::gateway::{
-    conditions::Problem,
-    objects::{GROUP, items},
+use crate::{
+    gateway::{
+        conditions::Problem,
+        objects::{ApiObject, GROUP, valid_items},
+    },
+    translation::{Collection, Parsed, Reason, Resource, Result, Translation},
 };
+
+/// The set of the references to the core group that ReferenceGrants allow. A key has the target's namespace, the
+/// source's kind and namespace, and the target's kind and name. The name is empty for all objects of that kind.
+const GRANTS: Collection<(String, String, String, String, String), bool> = Collection::new("_gateway-grants");
+
+const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// The kind and the namespace of an object that refers to another.
 #[derive(Clone, Copy)]
@@ -16,63 +25,88 @@ pub(crate) struct Referrer<'a> {
     pub(crate) namespace: &'a str,
 }
 
-impl Referrer<'_> {
-    /// Checks that the object may refer to an object of the core group.
-    pub(crate) fn check_grant(
-        self,
-        translation: &mut Translation,
-        kind: &str,
-        namespace: &str,
-        name: &str,
-    ) -> Result<(), Problem> {
-        if namespace == self.namespace {
-            return Ok(());
-        }
-        let is_source =
-            |from: &Value| from["group"] == GROUP && from["kind"] == self.kind && from["namespace"] == self.namespace;
-        let is_target =
-            |to: &Value| is_unset(&to["group"]) && to["kind"] == kind && (is_unset(&to["name"]) || to["name"] == name);
-        let allows =
-            |spec: &Value| items(&spec["from"]).iter().any(is_source) && items(&spec["to"]).iter().any(is_target);
-        let grants = translation.value(Query::objects("referencegrants", &[namespace]).field(&["spec"]));
-        if items(&grants).iter().any(allows) {
-            return Ok(());
-        }
-        let message = format!("no ReferenceGrant allows {kind} {namespace}/{name}; create one in its namespace");
-        Err(Problem(Reason::RefNotPermitted, message))
-    }
+/// The spec of a ReferenceGrant. An entry of the wrong form allows nothing.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct GrantSpec {
+    from: Parsed<Vec<Parsed<GrantSource>>>,
+    to: Parsed<Vec<Parsed<GrantTarget>>>,
 }
 
-/// Returns whether `policy` allows `namespace`. The policy is the field `namespaces` of `allowedRoutes` or
-/// `allowedListeners`, and `own` is the namespace of the object that has it.
-pub(crate) fn admits(translation: &mut Translation, policy: &Value, own: &str, namespace: &str) -> bool {
-    let selector = &policy["selector"];
-    match policy["from"].as_str() {
-        Some("All") => true,
-        Some("Same") => own == namespace,
-        Some("Selector") if selector.is_object() => {
-            let labels = translation.value(Query::object("namespaces", &[namespace]).field(&["metadata", "labels"]));
-            let name = Value::from(namespace);
-            let label = |key: &str| {
-                if key == "kubernetes.io/metadata.name" {
-                    Some(&name)
-                } else {
-                    labels.get(key)
-                }
-            };
-            let has_labels = match &selector["matchLabels"] {
-                Value::Object(required_labels) => required_labels.iter().all(|(key, value)| label(key) == Some(value)),
-                other => other.is_null(),
-            };
-            let is_satisfied = |term: &Value| matches(term, label(term["key"].as_str().unwrap_or_default()));
-            let expressions = &selector["matchExpressions"];
-            has_labels
-                && (expressions.is_null()
-                    || expressions
-                        .as_array()
-                        .is_some_and(|terms| terms.iter().all(is_satisfied)))
+#[derive(Deserialize)]
+struct GrantSource {
+    group: String,
+    kind: String,
+    namespace: String,
+}
+
+#[derive(Deserialize)]
+struct GrantTarget {
+    #[serde(default)]
+    group: String,
+    kind: String,
+    #[serde(default)]
+    name: String,
+}
+
+/// The field `namespaces` of `allowedRoutes` or `allowedListeners`.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "from")]
+pub(crate) enum AllowedNamespaces {
+    All,
+    Same,
+    Selector {
+        selector: LabelSelector,
+    },
+    #[default]
+    None,
+    /// The field has the wrong form, and allows no namespace.
+    Invalid,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct LabelSelector {
+    match_labels: Map<String, Value>,
+    match_expressions: Vec<LabelRequirement>,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct LabelRequirement {
+    key: String,
+    operator: String,
+    values: Vec<Value>,
+}
+
+/// Emits each reference that a ReferenceGrant allows, so that a referrer depends only on its own.
+pub(crate) fn publish_grant(translation: &mut Translation, grant: ApiObject<GrantSpec>) -> Result<()> {
+    let namespace = &grant.metadata()?.namespace;
+    let Some(spec) = grant.valid_spec() else {
+        return Ok(());
+    };
+
+    let targets: Vec<_> = valid_items(&spec.to).filter(|target| target.group.is_empty()).collect();
+    for source in valid_items(&spec.from).filter(|source| source.group == GROUP) {
+        translation.spend(targets.len())?;
+        for target in &targets {
+            GRANTS.insert(
+                translation,
+                (namespace, &source.kind, &source.namespace, &target.kind, &target.name),
+            );
         }
-        _ => false,
+    }
+    Ok(())
+}
+
+/// Returns whether `allowed` includes `namespace`. `own` is the namespace of the object that has the field.
+pub(crate) fn admits(translation: &mut Translation, allowed: &AllowedNamespaces, own: &str, namespace: &str) -> bool {
+    match allowed {
+        AllowedNamespaces::All => true,
+        AllowedNamespaces::Same => own == namespace,
+        // The lookup fails only after the unit has failed.
+        AllowedNamespaces::Selector { selector } => selector.selects(translation, namespace).unwrap_or(false),
+        AllowedNamespaces::None | AllowedNamespaces::Invalid => false,
     }
 }
 
@@ -98,17 +132,126 @@ pub(crate) fn with_wildcards(name: &str) -> impl Iterator<Item = String> {
     [name.to_owned()].into_iter().chain(wildcards)
 }
 
-fn matches(term: &Value, label: Option<&Value>) -> bool {
-    let is_listed = label.is_some_and(|label| items(&term["values"]).contains(label));
-    match term["operator"].as_str() {
-        Some("In") => is_listed,
-        Some("NotIn") => !is_listed,
-        Some("Exists") => label.is_some(),
-        Some("DoesNotExist") => label.is_none(),
-        _ => false,
+// === impl Referrer ===
+
+impl Referrer<'_> {
+    /// Checks that the object may refer to an object of the core group.
+    pub(crate) fn check_grant(
+        self,
+        translation: &mut Translation,
+        kind: &str,
+        namespace: &str,
+        name: &str,
+    ) -> std::result::Result<(), Problem> {
+        if namespace == self.namespace {
+            return Ok(());
+        }
+
+        // Keys are counted, so that a second grant for the same reference changes no result.
+        for granted_name in ["", name] {
+            let key = (namespace, self.kind, self.namespace, kind, granted_name);
+            if GRANTS.count_keys(translation, key).is_ok_and(|count| count > 0) {
+                return Ok(());
+            }
+        }
+
+        let message = format!("no ReferenceGrant allows {kind} {namespace}/{name}; create one in its namespace");
+        Err(Problem(Reason::RefNotPermitted, message))
     }
 }
 
-fn is_unset(text: &Value) -> bool {
-    text.is_null() || text == ""
+// === impl LabelSelector ===
+
+impl LabelSelector {
+    fn selects(&self, translation: &mut Translation, namespace: &str) -> Result<bool> {
+        let mut labels = match translation.object_field(Resource::Namespaces, &[namespace], &["metadata", "labels"])? {
+            Some(Value::Object(labels)) => labels,
+            _ => Map::new(),
+        };
+        labels.insert(NAMESPACE_NAME_LABEL.to_owned(), namespace.into());
+
+        let has_labels = self
+            .match_labels
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value));
+        Ok(has_labels
+            && self
+                .match_expressions
+                .iter()
+                .all(|requirement| requirement.holds(&labels)))
+    }
+}
+
+// === impl LabelRequirement ===
+
+impl LabelRequirement {
+    fn holds(&self, labels: &Map<String, Value>) -> bool {
+        let label = labels.get(&self.key);
+        let is_listed = label.is_some_and(|label| self.values.contains(label));
+        match self.operator.as_str() {
+            "In" => is_listed,
+            "NotIn" => !is_listed,
+            "Exists" => label.is_some(),
+            "DoesNotExist" => label.is_none(),
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::translation::testing::{Translated, record, translate};
+
+    fn grant(world: &mut Value, source_namespace: &str, target: &Value) {
+        let source = json!({ "group": GROUP, "kind": "HTTPRoute", "namespace": source_namespace });
+        let spec = json!({ "from": [1, source], "to": [target] });
+        let grant = json!({ "metadata": { "namespace": "shop", "name": source_namespace }, "spec": spec });
+        translate(publish_grant, &grant, world).publish(world);
+    }
+
+    fn check(world: &Value) -> Translated {
+        let referrer = Referrer {
+            kind: "HTTPRoute",
+            namespace: "edge",
+        };
+        record(world, |translation| {
+            Ok(referrer.check_grant(translation, "Service", "shop", "web").is_ok())
+        })
+    }
+
+    #[test]
+    fn a_grant_allows_only_its_well_formed_targets() {
+        for (target, expected) in [
+            (json!({ "kind": "Service" }), true),
+            (json!({ "group": "", "kind": "Service", "name": "web" }), true),
+            (json!({ "kind": "Service", "name": 1 }), false),
+            (json!({ "kind": "Secret" }), false),
+            (json!({ "group": "other", "kind": "Service" }), false),
+        ] {
+            let mut world = json!({});
+            grant(&mut world, "edge", &target);
+            assert_eq!(check(&world).value, expected, "{target}");
+        }
+    }
+
+    #[test]
+    fn a_reference_does_not_read_the_grants_of_other_namespaces() {
+        let results = |other_grants: usize| {
+            let mut world = json!({});
+            grant(&mut world, "edge", &json!({ "kind": "Service", "name": "web" }));
+            for number in 0..other_grants {
+                grant(&mut world, &format!("tenant-{number}"), &json!({ "kind": "Service" }));
+            }
+            check(&world)
+                .lookups
+                .iter()
+                .map(|lookup| world[lookup].clone())
+                .collect::<Vec<_>>()
+        };
+
+        assert_eq!(results(0), results(30));
+    }
 }

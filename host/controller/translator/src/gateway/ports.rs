@@ -2,18 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::translation::{Collection, Query, Reason, Result, Translation, parse};
+use crate::secrets::DataSource;
+use crate::translation::{
+    Collection, Reason, Result, Setting, Translation,
+    settings::{HTTP_PORT, HTTPS_PORT},
+};
 use route_model::text;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use crate::gateway::{
-    certificates::{CaSource, check_ca_references},
+    certificates::check_ca_references,
     claims::{Gateway, ListenerOwner, PORT_CLAIMS, PortClaim},
     conditions::Problem,
-    objects::{GatewayInput, GatewaySettings, ListenerMode, ProtocolFamily, Reference, items, read},
+    objects::{GatewayInput, GatewaySettings, ListenerMode, ProtocolFamily},
     permissions::Referrer,
-    services,
+    services::{self, FORWARDED_PORTS},
 };
 
 /// The port requests of Gateways, by rank.
@@ -26,15 +29,19 @@ pub(super) const SET_PORT_REQUESTS: Collection<(String, u64), SetPortRequest> =
 /// The binding of each requested port, by Gateway and port.
 const BINDINGS: Collection<(String, u64), PortBinding> = Collection::new("gateway-bindings");
 
-/// The results of [`configure_port`], which the snippet `gateway-port` emits, by Gateway and port.
+/// The results of [`configure_port`], by Gateway and port.
 pub(super) const PORTS: Collection<(String, u64), GatewayPort> = Collection::new("gateway-ports");
+
+const POD_PORTS: Setting<PodPorts> = Setting::new("gateway_ports");
+const METRICS_PORT: Setting<Option<u64>> = Setting::new("metrics_port");
+const TCP_SERVICES: Setting<BTreeMap<String, TcpService>> = Setting::new("tcp_services");
 
 /// The limit that keeps the ListenerSets of one Gateway from taking all pod ports.
 const MAX_PORTS: usize = 64;
-const INSECURE_FALLBACK: &str = "AllowInsecureFallback";
+const HOP_NAME_DIGITS: usize = 32;
 
 /// The address and the port on which HAProxy binds a port of a Gateway.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct PortBinding {
     pub(crate) port: u64,
@@ -48,9 +55,10 @@ pub(crate) struct PortBinding {
 }
 
 /// The settings that all listeners of a port share.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct GatewayPort {
-    port: u64,
+    #[serde(rename = "port")]
+    pub(crate) number: u64,
     bind_port: Option<u64>,
     address: Option<String>,
     second_address: Option<String>,
@@ -62,13 +70,15 @@ pub(crate) struct GatewayPort {
     /// The object whose listener has decided the family.
     pub(crate) owner: ListenerOwner,
     pub(crate) socket: String,
+    /// The names of the hops from the SNI frontend to the sockets that terminate TLS, by listener mode.
+    hops: BTreeMap<String, String>,
     /// The start of the names of its files.
     pub(crate) files: String,
     pub(crate) minimum_tls_version: Option<String>,
     /// The mode in which client certificates are validated.
     pub(crate) client_validation: Option<String>,
-    pub(crate) client_authorities: Vec<CaSource>,
-    client_revocations: Vec<CaSource>,
+    pub(crate) client_authorities: Vec<DataSource>,
+    client_revocations: Vec<DataSource>,
     pub(crate) client_problem: Option<Problem>,
     /// Whether an entry of `perPort`, as opposed to the default, requires client certificates on this port.
     pub(crate) requires_clients: bool,
@@ -79,7 +89,7 @@ pub(crate) struct GatewayPort {
 pub(super) struct PortRequest(pub(super) String, pub(super) u64, pub(super) Vec<String>);
 
 /// The request of a ListenerSet. The oldest sorts first.
-#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct SetPortRequest(pub(super) ListenerAge, pub(super) PortRequest);
 
 /// The creation time, namespace and name of a ListenerSet, and the position of its listener.
@@ -93,19 +103,14 @@ struct PodPorts {
     udp_in_use: Vec<u64>,
 }
 
+#[derive(Deserialize)]
+struct TcpService {
+    port: u64,
+}
+
 /// Binds each listener to its own port. The older Gateway keeps a contested one.
-pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let mut reserved = ["http_port", "https_port", "metrics_port"]
-        .map(|name| translation.value(Query::setting(name)))
-        .to_vec();
-    let services = translation.value(Query::setting("tcp_services"));
-    reserved.extend(
-        services
-            .as_object()
-            .into_iter()
-            .flatten()
-            .map(|(_, service)| service["port"].clone()),
-    );
+pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput<IgnoredAny>) -> Result<()> {
+    let reserved = reserved_ports(translation)?;
     let mut bound_gateways: BTreeMap<u64, Vec<(String, Vec<String>)>> = BTreeMap::new();
     for PortRequest(gateway, port, addresses) in requests(translation, &input.settings)? {
         let bound_gateways = bound_gateways.entry(port).or_default();
@@ -116,7 +121,7 @@ pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Re
         let conflicting_gateway = bound_gateways
             .iter()
             .find(|(_, bound_addresses)| addresses.is_empty() || overlaps(bound_addresses));
-        let problem = if reserved.contains(&port.into()) {
+        let problem = if reserved.contains(&port) {
             Some(format!(
                 "haptic itself listens on port {port}; choose another port, or change it in http_port, https_port, \
                  metrics_port or tcp_services"
@@ -145,93 +150,95 @@ pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Re
     Ok(())
 }
 
+/// Returns the ports on which HAProxy listens without any Gateway.
+fn reserved_ports(translation: &mut Translation) -> Result<BTreeSet<u64>> {
+    let mut ports = BTreeSet::from([HTTP_PORT.value(translation)?]);
+    ports.extend(HTTPS_PORT.value(translation)?);
+    ports.extend(METRICS_PORT.value(translation)?);
+    ports.extend(TCP_SERVICES.get(translation)?.values().map(|service| service.port));
+    Ok(ports)
+}
+
 /// Gives each port of each Gateway a pod port. The Services record the assignment, so that it outlasts the controller.
-pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let PodPorts { first, count, .. } = translation.get(Query::setting("gateway_ports"))?;
-    let requests = requests(translation, &input.settings)?;
+pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput<IgnoredAny>) -> Result<()> {
+    let settings = &input.settings;
+    let requests = requests(translation, settings)?;
     if requests.is_empty() {
         return Ok(());
     }
-    let all = Query::objects("services", &[&input.settings.namespace]);
-    let names: Vec<String> = translation.get(all.clone().field(&["metadata", "name"]))?;
-    let ports = translation.value(all.field(&["spec", "ports"]));
-    let services: BTreeMap<&str, &[Value]> = names
-        .iter()
-        .map(String::as_str)
-        .zip(items(&ports).iter().map(items))
-        .collect();
-    let own = services
-        .iter()
-        .filter(|(name, _)| name.starts_with("gw-"))
-        .flat_map(|(_, ports)| *ports);
-    let mut pool = PodPortPool::new(first, count, own.filter_map(|port| port["targetPort"].as_u64()));
-    let mut counts = BTreeMap::new();
+
+    let range = POD_PORTS.get(translation)?;
+    let mut pool = PodPortPool::new(
+        range.first,
+        range.count,
+        services::used_pod_ports(translation)?.into_iter(),
+    );
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for PortRequest(gateway, port, _) in requests {
-        if input.settings.sharing.includes(&gateway) {
-            let problem = Some(Problem(
-                Reason::PortUnavailable,
-                input.settings.sharing.other_port_problem(),
-            ));
-            PortBinding {
-                port,
-                problem,
-                ..PortBinding::default()
-            }
-            .emit(translation, &gateway);
-            continue;
-        }
-        if *counts
-            .entry(gateway.clone())
-            .and_modify(|count| *count += 1)
-            .or_insert(1)
-            > MAX_PORTS
-        {
-            continue;
-        }
-        let service = services
-            .get(&*services::name(translation, &input.settings, &gateway)?)
-            .copied();
-        let current = service.unwrap_or_default().iter().find(|entry| entry["port"] == port);
-        let bind_port = pool.assign(
-            &format!("{gateway}:{port}"),
-            current.and_then(|entry| entry["targetPort"].as_u64()),
-        );
-        let message = "all pod ports for Gateways are in use; raise gateway_ports.count";
-        let problem = bind_port
-            .is_none()
-            .then(|| Problem::new(Reason::PortUnavailable, message));
-        let address = input.settings.bind_address.clone();
-        PortBinding {
+        let mut binding = PortBinding {
             port,
-            bind_port,
-            address,
-            problem,
             ..PortBinding::default()
+        };
+        if settings.sharing.includes(&gateway) {
+            binding.problem = Some(Problem(Reason::PortUnavailable, settings.sharing.other_port_problem()));
+            binding.emit(translation, &gateway);
+            continue;
         }
-        .emit(translation, &gateway);
+
+        let count = counts.entry(gateway.clone()).or_default();
+        *count += 1;
+        if *count > MAX_PORTS {
+            continue;
+        }
+
+        let service = services::name(translation, settings, &gateway)?;
+        let current = FORWARDED_PORTS.first(translation, (service, port))?;
+        binding.bind_port = pool.assign(&format!("{gateway}:{port}"), current);
+        binding.address.clone_from(&settings.bind_address);
+        if binding.bind_port.is_none() {
+            let message = "all pod ports for Gateways are in use; raise gateway_ports.count";
+            binding.problem = Some(Problem::new(Reason::PortUnavailable, message));
+        }
+        binding.emit(translation, &gateway);
     }
     Ok(())
 }
 
 /// Emits the settings of one port, and the hops from its SNI to its TLS termination.
-pub(crate) fn publish_port(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (id, number): (String, u64) = parse(&input.item)?;
+pub(crate) fn publish_port(translation: &mut Translation, input: GatewayInput<(String, u64)>) -> Result<()> {
+    let (id, number) = input.item;
     let Some(port) = configure_port(translation, &input.settings, &id, number)? else {
         return Ok(());
     };
 
-    if port.family == ProtocolFamily::Tls {
-        for mode in ["https", "terminate"] {
-            let hop: String = translation.get(Query::new("hop-name", "", json!([id, number, mode])))?;
-            translation.map_entry(
-                "routes.map",
-                &format!("{}/{mode}||/", port.socket),
-                &format!("gateway-hop:{hop}"),
-            );
-        }
+    for (mode, hop) in &port.hops {
+        let key = format!("{}/{mode}||/", port.socket);
+        translation.map_entry("routes.map", &key, &format!("gateway-hop:{hop}"));
     }
     PORTS.emit(translation, (id, number), &port);
     Ok(())
+}
+
+/// Names the hops of a port. Abstract sockets belong to the network namespace, so a name includes HAProxy's address.
+fn hop_names(
+    translation: &mut Translation,
+    settings: &GatewaySettings,
+    gateway: &str,
+    port: u64,
+    family: ProtocolFamily,
+) -> Result<BTreeMap<String, String>> {
+    if family != ProtocolFamily::Tls {
+        return Ok(BTreeMap::new());
+    }
+
+    let address = settings.bind_address.as_deref().unwrap_or_default();
+    let http_port = HTTP_PORT.value(translation)?;
+    let mut names = BTreeMap::new();
+    for mode in [ListenerMode::Https, ListenerMode::Terminate].map(ListenerMode::name) {
+        let identity = format!("{address} {http_port} {gateway} {port} {mode}");
+        names.insert(mode.to_owned(), text::digest(&identity, HOP_NAME_DIGITS));
+    }
+    Ok(names)
 }
 
 /// Decides the protocol family and the validation of client certificates of one port.
@@ -258,20 +265,12 @@ fn configure_port(
         problem: Some(Problem::new(Reason::PortUnavailable, message)),
         ..PortBinding::default()
     });
-    let own = items(&gateway.frontend_tls["perPort"])
-        .iter()
-        .find(|entry| entry["port"] == number);
-    let validation = &own.map_or(&gateway.frontend_tls["default"], |entry| &entry["tls"])["validation"];
-    let is_validated = !validation.is_null() && *validation != json!({});
-    let mode = validation["mode"]
-        .as_str()
-        .filter(|mode| !mode.is_empty())
-        .unwrap_or("AllowValidOnly");
-    let applies = is_validated && family == ProtocolFamily::Tls;
-    let references: Vec<Reference> = if applies {
-        read("caCertificateRefs", &validation["caCertificateRefs"])?
-    } else {
-        Vec::new()
+
+    let tls = gateway.frontend_tls.for_port(number);
+    let client_validation = tls.mode().filter(|_| family == ProtocolFamily::Tls);
+    let references = match client_validation {
+        Some(_) => tls.ca_references()?,
+        None => Vec::new(),
     };
     let referrer = Referrer {
         kind: "Gateway",
@@ -282,14 +281,16 @@ fn configure_port(
         // No revoked certificate may be accepted.
         authorities.certificates.clear();
     }
+
     // The rules that keep a resumed session from bypassing the validation are tested only over TCP.
-    let mut http3 = settings.http3 && !applies && shared.is_none();
+    let mut http3 = settings.http3 && client_validation.is_none() && shared.is_none();
     if http3 {
-        let PodPorts { udp_in_use, .. } = translation.get(Query::setting("gateway_ports"))?;
-        http3 = bind_port.is_none_or(|port| !udp_in_use.contains(&port));
+        let pod_ports = POD_PORTS.get(translation)?;
+        http3 = bind_port.is_none_or(|port| !pod_ports.udp_in_use.contains(&port));
     }
+
     Ok(Some(GatewayPort {
-        port: number,
+        number,
         bind_port,
         address,
         second_address,
@@ -302,24 +303,15 @@ fn configure_port(
             "routes:{id}:{}",
             shared.map_or_else(|| number.to_string(), |mode| mode.name().to_owned())
         ),
+        hops: hop_names(translation, settings, id, number, family)?,
         files: format!("gateway_{}_{number}", id.replace('/', "_")),
         minimum_tls_version: gateway.minimum_tls_version.clone(),
-        client_validation: applies.then(|| mode.to_owned()),
+        client_validation: client_validation.map(str::to_owned),
         client_authorities: authorities.certificates,
         client_revocations: authorities.revocations,
         client_problem: authorities.revocation_problem.or(authorities.problem),
-        requires_clients: own.is_some() && is_validated && mode != INSECURE_FALLBACK,
+        requires_clients: gateway.frontend_tls.requires_clients_on(number),
     }))
-}
-
-/// Returns whether any port of a Gateway accepts clients without a valid certificate.
-pub(crate) fn has_insecure_fallback(gateway: &Gateway) -> bool {
-    let per_port = items(&gateway.frontend_tls["perPort"])
-        .iter()
-        .map(|entry| &entry["tls"]);
-    per_port
-        .chain([&gateway.frontend_tls["default"]])
-        .any(|tls| tls["validation"]["mode"] == INSECURE_FALLBACK)
 }
 
 /// Returns the distinct port requests: those of Gateways before those of ListenerSets, and the oldest first. A request

@@ -7,6 +7,7 @@ pub(crate) mod closed;
 mod converted;
 pub(crate) mod declaration;
 pub(crate) mod neighbours;
+pub(crate) mod objects;
 pub(crate) mod parents;
 mod patterns;
 mod policies;
@@ -16,20 +17,24 @@ mod size;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::translation::{
-    Collection, Finding, Metadata, Result, Stop, Translation, non_empty,
+    Collection, Finding, Metadata, Resource, Result, Stop, Translation, non_empty,
     policies::{Attached, attached, report_use},
 };
 use route_model::{CLOSED_BACKEND, Match, Operator, Subject, Target, Test};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::{
-    access::RouteAccess, callbacks::Callback, converted::IngressInheritance, parents::Attachment,
+    access::RouteAccess,
+    callbacks::Callback,
+    converted::IngressInheritance,
+    objects::{BackendReference, ParsedRule, RouteObject, RouteSpec},
+    parents::{Attachment, ParentStatus},
     problems::RouteProblems,
 };
 use crate::dependencies::{self, Dependency, Dependent, Purpose};
 use crate::gateway::{
-    objects::{GatewayInput, GatewaySettings, Reference, items, read},
+    objects::{GatewayInput, GatewaySettings, required},
     rule::{self, ListenerPort, RouteKind, TranslatedRule},
     sharing::moving::SharedRule,
 };
@@ -38,16 +43,22 @@ use crate::gateway::{
 pub(super) const ATTACHED_ROUTES: Collection<(String,), bool> = Collection::new("gateway-attached-routes");
 
 /// The routes that use a backend, by the backend's name.
-pub(crate) const BACKEND_USERS: Collection<(String,), BackendUser<'static>> = Collection::new("_gateway-backend-users");
+pub(crate) const BACKEND_USERS: Collection<(String,), BackendUser> = Collection::new("_gateway-backend-users");
+
+/// The price of reading an object covers this many copies of it.
+const FREE_COPIES: usize = 8;
+
+/// The argument of a route's unit.
+pub(crate) type RouteInput = GatewayInput<RouteObject>;
 
 /// A route whose status reports the outages of its backends.
-#[derive(Serialize)]
-pub(crate) struct BackendUser<'a> {
-    resource: String,
-    namespace: &'a str,
-    name: &'a str,
+#[derive(Clone, PartialEq, Serialize)]
+pub(crate) struct BackendUser {
+    resource: Resource,
+    namespace: String,
+    name: String,
     /// The entries of the accepted parents in the status, without conditions.
-    parents: Vec<&'a Value>,
+    parents: Vec<Value>,
 }
 
 /// The routes of one rule. There is one for each combination of a match and a place.
@@ -72,8 +83,8 @@ struct Place {
 
 struct Route<'a> {
     kind: &'a str,
-    metadata: Metadata,
-    spec: &'a Value,
+    metadata: &'a Metadata,
+    spec: &'a RouteSpec,
     hostnames: Vec<String>,
     settings: &'a GatewaySettings,
     /// The RoutePolicies that target the route.
@@ -110,78 +121,67 @@ struct UsedReferences {
     cookie_domains: BTreeMap<String, BTreeSet<String>>,
 }
 
-pub(crate) fn translate(translation: &mut Translation, input: &GatewayInput) -> Result<Vec<RuleRoutes>> {
+pub(crate) fn translate(translation: &mut Translation, input: &RouteInput) -> Result<Vec<RuleRoutes>> {
     let mut route = Route::new(input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
-    route.inheritance = IngressInheritance::read(translation, &route.metadata)?;
+    route.inheritance = IngressInheritance::read(translation, route.metadata)?;
+
     let (mut parents, attachments) = route.attach(translation)?;
     route.has_certificate = attachments.iter().any(Attachment::has_certificate);
     if parents.is_empty() {
         return Ok(Vec::new());
     }
     parents::find_unusable(translation, &mut parents, &attachments);
+
     let mut problems = RouteProblems::default();
-    let mut used = UsedReferences::default();
-    let mut routes = Vec::new();
     let access = route.access(translation, &attachments, &mut problems)?;
     route.check_hostnames()?;
+
     let served = parents::with_https_ports(translation, &attachments)?;
+    let groups = group_by_context(&served);
+    spend_copies(translation, groups.len(), route.spec.bytes)?;
+    route.check_policy_bytes(translation, &groups)?;
+
+    let mut used = UsedReferences::default();
+    let mut routes = Vec::new();
+    // Without a listener, the rules are translated only for the status.
+    for group in non_empty(groups).unwrap_or(vec![Vec::new()]) {
+        routes.extend(
+            route
+                .scope(&group, &access, &mut used)
+                .rules(translation, &mut problems)?,
+        );
+    }
+
+    if problems.is_served {
+        for attachment in &attachments {
+            ATTACHED_ROUTES.insert(translation, (&attachment.listener,));
+        }
+    }
+    route.publish_backend_use(translation, &used.backends, &parents)?;
+    route.publish_references(translation, used);
+    route.report_closed_hosts(translation, &attachments);
+    problems.report(translation, &parents);
+    Ok(routes)
+}
+
+/// Pays for `count` copies of a part whose JSON has this size.
+pub(super) fn spend_copies(translation: &mut Translation, count: usize, bytes: usize) -> Result<()> {
+    if count <= FREE_COPIES {
+        return Ok(());
+    }
+    translation.spend_bytes(count.saturating_mul(bytes))
+}
+
+fn group_by_context(attachments: &[Attachment]) -> Vec<Vec<&Attachment>> {
     let mut groups: Vec<Vec<&Attachment>> = Vec::new();
-    for attachment in &served {
+    for attachment in attachments {
         match groups.iter_mut().find(|group| group[0].context == attachment.context) {
             Some(group) => group.push(attachment),
             None => groups.push(vec![attachment]),
         }
     }
-    translation.spend_copies(groups.len(), route.spec)?;
-    route.check_policy_bytes(translation, &groups)?;
-    // Without a listener, the rules are translated only for the status.
-    for group in non_empty(groups).unwrap_or(vec![Vec::new()]) {
-        let name = format!("{}/{}", route.kind, route.metadata.id());
-        let kind = route.rule_kind();
-        let mut scope = RouteScope {
-            name,
-            kind,
-            route: &route,
-            group: &group,
-            access: &access,
-            used: &mut used,
-        };
-        routes.extend(scope.rules(translation, &mut problems)?);
-    }
-    for attachment in attachments.iter().filter(|_| problems.is_served) {
-        ATTACHED_ROUTES.insert(translation, (&attachment.listener,));
-    }
-    let Metadata { namespace, name, .. } = &route.metadata;
-    let sections = route.rule_names();
-    used.policies
-        .extend(route.policies.iter().map(|policy| policy.name.clone()));
-    used.policies.extend(route.inheritance.policies.iter().cloned());
-    for policy in &used.policies {
-        report_use(translation, policy, [namespace, route.kind, name], &sections);
-    }
-    let dependent = Dependent::object(route.kind, namespace, name);
-    dependencies::publish(translation, &dependent, used.dependencies);
-    route.publish_callbacks(translation, used.callbacks);
-    callbacks::report_cookie_domains(translation, &used.cookie_domains);
-    route.report_closed_hosts(translation, &attachments);
-    let entries: Vec<_> = parents
-        .iter()
-        .filter(|parent| parent.problem.is_none())
-        .map(|parent| &parent.entry)
-        .collect();
-    let resource = format!("{}s", route.kind.to_ascii_lowercase());
-    let user = BackendUser {
-        resource,
-        namespace,
-        name,
-        parents: entries,
-    };
-    for backend in used.backends {
-        BACKEND_USERS.emit(translation, (backend,), &user);
-    }
-    problems.report(translation, &parents);
-    Ok(routes)
+    groups
 }
 
 // === impl RuleRoutes ===
@@ -203,48 +203,80 @@ impl RuleRoutes {
 // === impl Route ===
 
 impl<'a> Route<'a> {
-    fn new(input: &'a GatewayInput) -> Result<Self> {
-        let kind = input.kind();
-        let metadata = input.metadata()?;
-        let spec = &input.item["spec"];
-        let settings = &input.settings;
-        let hostnames = Vec::new();
-        let policies = Vec::new();
-        let inheritance = IngressInheritance::default();
+    fn new(input: &'a RouteInput) -> Result<Self> {
         Ok(Self {
-            kind,
-            metadata,
-            spec,
-            hostnames,
-            settings,
-            policies,
-            inheritance,
+            kind: &input.item.kind,
+            metadata: input.item.metadata()?,
+            spec: &input.item.spec,
+            hostnames: Vec::new(),
+            settings: &input.settings,
+            policies: Vec::new(),
+            inheritance: IngressInheritance::default(),
             has_certificate: false,
         })
     }
 
-    fn rule_kind(&self) -> RouteKind {
-        match self.kind {
-            "HTTPRoute" => RouteKind::Http,
-            "GRPCRoute" => RouteKind::Grpc,
-            _ => RouteKind::Stream,
+    fn scope(
+        &'a self,
+        group: &'a [&'a Attachment],
+        access: &'a RouteAccess,
+        used: &'a mut UsedReferences,
+    ) -> RouteScope<'a> {
+        RouteScope {
+            name: format!("{}/{}", self.kind, self.metadata.id()),
+            kind: self.rule_kind(),
+            route: self,
+            group,
+            access,
+            used,
         }
     }
 
-    fn rule_names(&self) -> Vec<&str> {
-        items(&self.spec["rules"])
-            .iter()
-            .filter_map(|rule| rule["name"].as_str())
-            .collect()
+    fn rule_kind(&self) -> RouteKind {
+        RouteKind::from_name(self.kind)
     }
 
-    /// Returns the filters of all rules and backends.
-    fn filters(&self) -> impl Iterator<Item = &Value> {
-        let rules = items(&self.spec["rules"]);
-        let owners = rules
-            .iter()
-            .chain(rules.iter().flat_map(|rule| items(&rule["backendRefs"])));
-        owners.flat_map(|owner| items(&owner["filters"]))
+    fn rule_names(&self) -> Vec<&str> {
+        let names = self.spec.outlines().map(|rule| rule.name.as_str());
+        names.filter(|name| !name.is_empty()).collect()
+    }
+
+    fn publish_backend_use(
+        &self,
+        translation: &mut Translation,
+        backends: &BTreeSet<String>,
+        parents: &[ParentStatus],
+    ) -> Result<()> {
+        let accepted = parents.iter().filter(|parent| parent.problem.is_none());
+        let user = BackendUser {
+            resource: Resource::find(self.kind).ok_or_else(|| format!("{} is not a kind of route", self.kind))?,
+            namespace: self.metadata.namespace.clone(),
+            name: self.metadata.name.clone(),
+            parents: accepted.map(|parent| parent.entry.clone()).collect(),
+        };
+
+        for backend in backends {
+            BACKEND_USERS.emit(translation, (backend,), &user);
+        }
+        Ok(())
+    }
+
+    /// Emits the policies, dependencies and logins that the route uses.
+    fn publish_references(&self, translation: &mut Translation, mut used: UsedReferences) {
+        let Metadata { namespace, name, .. } = self.metadata;
+        let sections = self.rule_names();
+        used.policies
+            .extend(self.policies.iter().map(|policy| policy.name.clone()));
+        used.policies.extend(self.inheritance.policies.iter().cloned());
+        for policy in &used.policies {
+            report_use(translation, policy, [namespace, self.kind, name], &sections);
+        }
+
+        let dependent = Dependent::object(self.kind, namespace, name);
+        dependencies::publish(translation, &dependent, used.dependencies);
+
+        self.publish_callbacks(translation, used.callbacks);
+        callbacks::report_cookie_domains(translation, &used.cookie_domains);
     }
 }
 
@@ -267,12 +299,10 @@ impl RouteScope<'_> {
     }
 
     /// Records the Service in the `backendRef` of a filter.
-    pub(crate) fn add_filter_service(&mut self, field: &str, purpose: Purpose, reference: &Value) -> Result<()> {
-        let reference: Reference = read("a reference to a backend", reference)?;
+    pub(crate) fn add_filter_service(&mut self, field: &str, purpose: Purpose, reference: &BackendReference) {
         let namespace = reference.namespace_or(&self.route.metadata.namespace);
         let dependency = Dependency::new(purpose, &format!("{namespace}/{}", reference.name));
         self.add_dependency(field, dependency);
-        Ok(())
     }
 
     pub(crate) fn port(&self) -> ListenerPort {
@@ -282,11 +312,16 @@ impl RouteScope<'_> {
     }
 
     fn rules(&mut self, translation: &mut Translation, problems: &mut RouteProblems) -> Result<Vec<RuleRoutes>> {
-        let rules = non_empty(read("spec.rules", &self.route.spec["rules"])?).unwrap_or(vec![json!({})]);
+        let implicit = [ParsedRule::default()];
+        let rules = match required("spec.rules", &self.route.spec.rules)?.as_slice() {
+            [] => &implicit,
+            rules => rules,
+        };
+
         let mut routes = Vec::new();
         for (index, rule) in rules.iter().enumerate() {
             let field = format!("spec.rules[{index}]");
-            let translated = rule::translate(translation, self, &field, read(&field, rule)?)?;
+            let translated = rule::translate(translation, self, &field, rule.require(&field)?)?;
             if let Some(error) = translated
                 .invalid_matches
                 .first()
@@ -297,10 +332,12 @@ impl RouteScope<'_> {
                     Finding::invalid(error.clone(), hint).at(format!("{field}.matches")),
                 ));
             }
+
             let hosts: usize = self.group.iter().map(|attachment| attachment.hosts.len()).sum();
             translation.spend_names(translated.matches.len().saturating_mul(hosts))?;
             problems.add(&field, &translated, self.is_closed());
             self.publish_shared(translation, &translated);
+
             let TranslatedRule {
                 matches,
                 targets: mut by_match,
@@ -331,7 +368,7 @@ impl RouteScope<'_> {
         if translated.has_access_control {
             rule.mark_access_as_own();
         }
-        rule.publish(translation, self.route.kind, &self.route.metadata);
+        rule.publish(translation, self.route.kind, self.route.metadata);
     }
 
     fn places(&self, yields: bool) -> Vec<Place> {

@@ -11,20 +11,22 @@ mod settings;
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Query, Reason, Result, Translation, parse, policies::Effect};
+use crate::translation::{Reason, Result, Translation, policies::Effect};
 use route_model::{AccessControl, CLOSED_BACKEND, Filters, Match, Target};
-use serde::Deserialize;
 use serde_json::{Map, Value};
 
 pub(crate) use self::filters::ListenerPort;
-use self::{
-    filters::RuleFilter,
-    matches::RuleMatch,
-    settings::{Retry, RuleSettings, Timeouts},
-};
+use self::settings::RuleSettings;
 use crate::annotations::unenforced::Protection;
 use crate::dependencies::Purpose;
-use crate::gateway::{conditions::Problem, objects::read, route::RouteScope};
+use crate::gateway::{
+    conditions::Problem,
+    route::{
+        RouteScope,
+        objects::{BackendReference, NamedValue, ParsedFilter, ParsedRule, Rule, RuleBackend, RuleFilter},
+        spend_copies,
+    },
+};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum RouteKind {
@@ -33,34 +35,11 @@ pub(crate) enum RouteKind {
     Stream,
 }
 
-/// A header or a query parameter.
-#[derive(Deserialize)]
-struct NamedValue {
-    name: String,
-    value: Value,
-    #[serde(rename = "type")]
-    kind: Option<String>,
-}
-
 impl NamedValue {
     /// Returns the value without the line break with which a block scalar of YAML ends.
     fn header_value(&self) -> String {
-        crate::translation::to_text(&self.value)
-            .trim_matches(['\r', '\n'])
-            .to_owned()
+        self.value.0.trim_matches(['\r', '\n']).to_owned()
     }
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct Rule {
-    name: String,
-    matches: Vec<RuleMatch>,
-    filters: Vec<Value>,
-    backend_refs: Vec<Value>,
-    timeouts: Timeouts,
-    retry: Option<Retry>,
-    session_persistence: Value,
 }
 
 /// The combined result of the filters of a rule, or of one of its backends.
@@ -108,11 +87,8 @@ pub(crate) fn translate(
     translation: &mut Translation,
     scope: &mut RouteScope<'_>,
     field: &str,
-    mut rule: Rule,
+    rule: &Rule,
 ) -> Result<TranslatedRule> {
-    if rule.matches.is_empty() {
-        rule.matches.push(RuleMatch::default());
-    }
     let mut output = TranslatedRule::default();
     for (index, matching) in rule.matches.iter().enumerate() {
         match matching.read(scope.kind) {
@@ -122,12 +98,13 @@ pub(crate) fn translate(
                 .push(format!("{field}.matches[{index}]: {error}")),
         }
     }
+
     let mut translator = RuleTranslator {
         is_closed: scope.is_closed(),
         translation,
         scope,
         field,
-        rule: &rule,
+        rule,
         output,
     };
     let targets = translator.targets()?;
@@ -138,21 +115,11 @@ pub(crate) fn translate(
 }
 
 /// Returns the matches of a rule, with `None` for an invalid one.
-pub(crate) fn parse_matches(rule: &Value, kind: RouteKind) -> Vec<Option<Match>> {
-    let Ok(mut matches) = read::<Vec<RuleMatch>>("matches", &rule["matches"]) else {
+pub(crate) fn parse_matches(rule: &ParsedRule, kind: RouteKind) -> Vec<Option<Match>> {
+    let Some(matches) = rule.matches() else {
         return vec![None];
     };
-    if matches.is_empty() {
-        matches.push(RuleMatch::default());
-    }
     matches.iter().map(|matching| matching.read(kind).ok()).collect()
-}
-
-/// Returns the filters of a backend. A value that is not a list counts as one filter, so that it is not ignored.
-fn reference_filters(reference: &Value) -> &[Value] {
-    reference.get("filters").map_or(&[], |filters| {
-        filters.as_array().map_or(std::slice::from_ref(filters), Vec::as_slice)
-    })
 }
 
 /// Returns the first entry of each name, because only that one counts.
@@ -165,15 +132,33 @@ fn first_of_each(entries: &[NamedValue], name: fn(&str) -> String) -> Vec<(Strin
         .collect()
 }
 
+// === impl RouteKind ===
+
+impl RouteKind {
+    pub(crate) fn from_name(kind: &str) -> Self {
+        match kind {
+            "HTTPRoute" => Self::Http,
+            "GRPCRoute" => Self::Grpc,
+            _ => Self::Stream,
+        }
+    }
+
+    /// Returns the backend that responds with an error.
+    fn failing_backend(self) -> &'static str {
+        match self {
+            Self::Http => "haptic-invalid",
+            Self::Grpc => "haptic-unavailable",
+            Self::Stream => "none",
+        }
+    }
+}
+
+// === impl RuleTranslator ===
+
 impl RuleTranslator<'_, '_, '_> {
     fn targets(&mut self) -> Result<Vec<Vec<Target>>> {
         let rule = self.rule;
         let kind = self.scope.kind;
-        let failing = match kind {
-            RouteKind::Http => "haptic-invalid",
-            RouteKind::Grpc => "haptic-unavailable",
-            RouteKind::Stream => "none",
-        };
         let RuleSettings { filters, retry, .. } = self.settings();
         let options = self.session_options();
         let shared = self.filters(
@@ -184,67 +169,107 @@ impl RuleTranslator<'_, '_, '_> {
                 ..CombinedFilters::default()
             },
         )?;
-        // Each backend gets a copy of the rule's filters for each match.
-        let target_count = rule.backend_refs.len().saturating_mul(rule.matches.len());
-        self.translation.spend_names(target_count)?;
-        self.translation.spend_copies(target_count, &rule.filters)?;
+        self.spend_targets(&shared)?;
+
+        let mut by_backend = Vec::new();
+        for backend in &rule.backend_refs {
+            by_backend.extend(self.backend_targets(backend, &shared, &retry)?);
+        }
+        if by_backend.is_empty() {
+            by_backend.push(self.targets_without_backend(&shared)?);
+        }
+        let by_match = self.group_by_match(&by_backend);
+
+        if self.is_closed && kind != RouteKind::Stream {
+            return Ok(vec![vec![Target::new(CLOSED_BACKEND)]]);
+        }
+        if self.is_closed || self.output.error.is_some() || self.output.blocked.is_some() {
+            let guard = self.output.is_restricted && kind != RouteKind::Stream;
+            return Ok(vec![vec![Target {
+                guard,
+                ..Target::new(kind.failing_backend())
+            }]]);
+        }
+        Ok(by_match)
+    }
+
+    /// Pays for the targets. Each backend gets a copy of the rule's filters for each match.
+    fn spend_targets(&mut self, shared: &CombinedFilters) -> Result<()> {
+        let rule = self.rule;
+        let count = rule.backend_refs.len().saturating_mul(rule.matches.len());
+        self.translation.spend_names(count)?;
+        spend_copies(
+            self.translation,
+            count,
+            rule.filters.iter().map(|filter| filter.bytes).sum(),
+        )?;
+
         if !shared.options.is_empty() {
             // With session persistence, each target lists all backends.
             self.translation
                 .spend_names(rule.backend_refs.len().saturating_pow(2))?;
         }
+        Ok(())
+    }
 
-        let mut by_backend = Vec::new();
-        for reference in &rule.backend_refs {
-            let earlier_error = self.output.error.take();
-            let filtered = self.filters(reference_filters(reference), shared.clone())?;
-            if let Some(error) = self.output.error.take_if(|_| reference["weight"] == 0) {
-                self.output.limited.push(format!(
-                    "{error}; that backend has the weight 0, so the others serve the rule"
-                ));
-            }
-            self.output.error = self.output.error.take().or(earlier_error);
-            let Effect {
-                mut targets,
-                variant,
-                fallback,
-                ..
-            } = self.effect(&filtered, Some(reference))?;
-            let resolved = self.scope.resolve(self.translation, reference, &retry, variant)?;
-            let backend = self
-                .usable(resolved)
-                .map_or(failing.to_owned(), |name| fallback.unwrap_or(name));
-            match reference.get("weight").map_or(Some(1), Value::as_u64) {
-                Some(0) => {}
-                weight @ Some(..=Target::MAX_WEIGHT) => {
-                    for target in &mut targets {
-                        target.backend.clone_from(&backend);
-                        target.weight = weight;
-                        if self.scope.is_verified(&backend) && crate::listed::is_requested(self.translation)? {
-                            target.listed.get_or_insert_default().is_verified = true;
-                        }
-                    }
-                    by_backend.push(targets);
-                }
-                _ => self.fail("a weight must be a number from 0 to 1000000"),
+    /// Returns one target for each match, or one for all. A backend without a usable weight has none.
+    fn backend_targets(
+        &mut self,
+        backend: &RuleBackend,
+        shared: &CombinedFilters,
+        retry: &str,
+    ) -> Result<Option<Vec<Target>>> {
+        let earlier_error = self.output.error.take();
+        let filtered = self.filters(&backend.filters, shared.clone())?;
+        if let Some(error) = self.output.error.take_if(|_| backend.weight == Some(0)) {
+            self.output.limited.push(format!(
+                "{error}; that backend has the weight 0, so the others serve the rule"
+            ));
+        }
+        self.output.error = self.output.error.take().or(earlier_error);
+
+        let reference = BackendReference::require(&backend.reference)?;
+        let mut effect = self.effect(&filtered, Some(reference))?;
+        let resolved = self.scope.resolve(self.translation, reference, retry, effect.variant)?;
+        let name = match self.usable(resolved) {
+            Some(name) => effect.fallback.unwrap_or(name),
+            None => self.scope.kind.failing_backend().to_owned(),
+        };
+
+        match backend.weight {
+            Some(0) => return Ok(None),
+            Some(..=Target::MAX_WEIGHT) => {}
+            _ => {
+                self.fail("a weight must be a number from 0 to 1000000");
+                return Ok(None);
             }
         }
-        if by_backend.is_empty() {
-            let targets = self.effect(&shared, None)?.targets.into_iter();
-            let backend = self
-                .scope
-                .default_backend()
-                .filter(|_| rule.backend_refs.is_empty())
-                .unwrap_or(failing);
-            by_backend.push(
-                targets
-                    .map(|target| Target {
-                        backend: backend.to_owned(),
-                        ..target
-                    })
-                    .collect(),
-            );
+
+        for target in &mut effect.targets {
+            target.backend.clone_from(&name);
+            target.weight = backend.weight;
+            if self.scope.is_verified(&name) && crate::listed::is_requested(self.translation)? {
+                target.listed.get_or_insert_default().is_verified = true;
+            }
         }
+        Ok(Some(effect.targets))
+    }
+
+    fn targets_without_backend(&mut self, shared: &CombinedFilters) -> Result<Vec<Target>> {
+        let mut targets = self.effect(shared, None)?.targets;
+        let backend = match self.scope.default_backend() {
+            Some(backend) if self.rule.backend_refs.is_empty() => backend,
+            _ => self.scope.kind.failing_backend(),
+        };
+
+        for target in &mut targets {
+            backend.clone_into(&mut target.backend);
+        }
+        Ok(targets)
+    }
+
+    /// Turns the targets of each backend into the targets of each match, and checks their size.
+    fn group_by_match(&mut self, by_backend: &[Vec<Target>]) -> Vec<Vec<Target>> {
         let mut by_match = Vec::new();
         for index in 0..by_backend.iter().map(Vec::len).max().unwrap_or_default().max(1) {
             let match_targets = by_backend
@@ -254,6 +279,7 @@ impl RuleTranslator<'_, '_, '_> {
             if !sessions::span_backends(&mut targets) {
                 self.serve_without("affinity to one of its backends, because their filters differ");
             }
+
             match Target::check_sizes(&targets, &self.scope.name) {
                 Err(error) if targets.iter().any(|target| !target.policy.guards.is_empty()) => {
                     self.output.blocked = Some(format!("{}, with the policies of its parents: {error}", self.field));
@@ -263,21 +289,11 @@ impl RuleTranslator<'_, '_, '_> {
             }
             by_match.push(targets);
         }
-        if self.is_closed && kind != RouteKind::Stream {
-            return Ok(vec![vec![Target::new(CLOSED_BACKEND)]]);
-        }
-        if self.is_closed || self.output.error.is_some() || self.output.blocked.is_some() {
-            let guard = self.output.is_restricted && kind != RouteKind::Stream;
-            return Ok(vec![vec![Target {
-                guard,
-                ..Target::new(failing)
-            }]]);
-        }
-        Ok(by_match)
+        by_match
     }
 
     /// Applies the policies to the filters of one backend.
-    fn effect(&mut self, filtered: &CombinedFilters, backend: Option<&Value>) -> Result<Effect> {
+    fn effect(&mut self, filtered: &CombinedFilters, backend: Option<&BackendReference>) -> Result<Effect> {
         let mut effect = self.scope.effect(
             self.translation,
             &self.rule.name,
@@ -327,45 +343,32 @@ impl RuleTranslator<'_, '_, '_> {
     }
 
     fn session_options(&mut self) -> Map<String, Value> {
-        let persistence = &self.rule.session_persistence;
-        if persistence.is_null() {
+        let Some(persistence) = &self.rule.session_persistence else {
             return Map::new();
-        }
+        };
+
         let read = sessions::read(persistence, &format!("{} {}", self.scope.name, self.field));
         let (options, limitation) = read.inspect_err(|error| self.fail(error)).unwrap_or_default();
         if let Some(limitation) = limitation {
             self.serve_without(limitation);
         }
-        if self.has_policy_rules() {
-            return options;
-        }
-        self.serve_without("sessionPersistence, which needs the library annotations");
-        Map::new()
+        options
     }
 
-    fn has_policy_rules(&mut self) -> bool {
-        self.translation
-            .value(Query::setting_keys("annotation_vocabularies"))
-            .get(0)
-            .is_some()
-    }
-
-    fn filters(&mut self, listed: &[Value], mut filtered: CombinedFilters) -> Result<CombinedFilters> {
+    fn filters(&mut self, listed: &[ParsedFilter], mut filtered: CombinedFilters) -> Result<CombinedFilters> {
         filtered.policies.push(Vec::new());
         for filter in listed {
-            self.output.is_restricted |= ["ExtensionRef", "ExternalAuth"]
-                .iter()
-                .any(|kind| filter["type"] == *kind);
-            self.output.has_access_control |= filter["type"] == "ExternalAuth";
-            match parse(filter) {
-                Ok(filter) => self.add_filter(filter, &mut filtered)?,
+            self.output.is_restricted |= filter.may_restrict_access();
+            self.output.has_access_control |= filter.is_external_auth();
+            match filter.settings.get() {
+                Ok(settings) => self.add_filter(settings, &mut filtered)?,
                 Err(error) => self.fail(&error),
             }
         }
         Ok(filtered)
     }
 
-    fn add_filter(&mut self, filter: RuleFilter, filtered: &mut CombinedFilters) -> Result<()> {
+    fn add_filter(&mut self, filter: &RuleFilter, filtered: &mut CombinedFilters) -> Result<()> {
         // A header modifier is compared with itself and with all earlier ones.
         let edits = filter.count_header_edits(&filtered.filters);
         self.translation.spend_names(edits)?;
@@ -390,27 +393,28 @@ impl RuleTranslator<'_, '_, '_> {
                 }
             },
             ("ExternalAuth", _, Some(auth)) if self.scope.kind == RouteKind::Http => {
-                let resolved = self.scope.resolve(self.translation, &auth.backend_ref, "", None)?;
-                match (self.usable(resolved), self.has_policy_rules()) {
-                    (_, false) => self.fail("the filter ExternalAuth needs the library annotations"),
-                    (None, _) => self.output.blocked = Some(format!("{}: ExternalAuth has no backend", self.field)),
-                    (Some(backend), _) => {
-                        self.scope
-                            .add_filter_service(self.field, Purpose::Authentication, &auth.backend_ref)?;
-                        filtered
-                            .access_controls
-                            .extend(auth.access_control(backend).inspect_err(|problem| self.fail(problem)));
-                    }
+                let reference = BackendReference::require(&auth.backend_ref)?;
+                let resolved = self.scope.resolve(self.translation, reference, "", None)?;
+                let Some(backend) = self.usable(resolved) else {
+                    self.output.blocked = Some(format!("{}: ExternalAuth has no backend", self.field));
+                    return Ok(());
+                };
+
+                self.scope
+                    .add_filter_service(self.field, Purpose::Authentication, reference);
+                match auth.access_control(backend) {
+                    Ok(access_control) => filtered.access_controls.push(access_control),
+                    Err(problem) => self.fail(&problem),
                 }
             }
             ("RequestMirror", Some(mirror), _) => {
-                let resolved = self.scope.resolve(self.translation, &mirror.backend_ref, "", None)?;
+                let reference = BackendReference::require(&mirror.backend_ref)?;
+                let resolved = self.scope.resolve(self.translation, reference, "", None)?;
                 let backend = self.usable(resolved).filter(|_| mirror.per_million() > 0);
                 if self.scope.kind == RouteKind::Grpc {
                     self.serve_without("its mirror, because gRPC calls cannot be mirrored");
                 } else if let Some(backend) = backend {
-                    self.scope
-                        .add_filter_service(self.field, Purpose::Mirror, &mirror.backend_ref)?;
+                    self.scope.add_filter_service(self.field, Purpose::Mirror, reference);
                     filtered
                         .filters
                         .mirror

@@ -6,7 +6,10 @@ mod addresses;
 mod inherited;
 mod network;
 
-use crate::translation::{Collection, Finding, Phase, Query, Reason, Result, Translation};
+use crate::services::{PortReference, ServicePort};
+use crate::translation::{
+    Collection, Finding, Parsed, Phase, Reason, Resource, Result, Setting, Translation, settings::EXTERNAL_NAMES,
+};
 use route_model::{regex, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -17,18 +20,27 @@ use crate::gateway::{
     class::CLASSES,
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem},
     listeners::HTTP3_PORTS,
-    objects::{GatewayInput, GatewaySettings, Infrastructure, items, read},
+    objects::{ApiObject, GatewayInput, GatewaySettings, Infrastructure, items, required, valid_items},
     ports::PortBinding,
 };
 
-/// The names of the existing Services, which the snippet `_gateway-existing-service` emits, by Gateway.
+/// The names of the existing Services, by Gateway.
 const EXISTING_SERVICES: Collection<(String,), String> = Collection::new("_gateway-existing-services");
 
+/// The pod port to which an existing Service of a Gateway forwards a port, by Service and port.
+pub(super) const FORWARDED_PORTS: Collection<(String, u64), u64> = Collection::new("_gateway-forwarded-ports");
+
+/// The set of the pod ports of the Services whose names start with [`NAME_PREFIX`].
+const USED_POD_PORTS: Collection<(u64,), bool> = Collection::new("_gateway-used-pod-ports");
+
+const SERVICES: Setting<Services> = Setting::new("gateway_services");
+
+const NAME_PREFIX: &str = "gw-";
 const CLASS_LABEL: &str = "gateway.networking.k8s.io/gateway-class-name";
 const MAX_LABEL_BYTES: usize = 63;
 
 /// The setting `gateway_services`.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 struct Services {
     enabled: bool,
@@ -46,11 +58,28 @@ struct Services {
     aliases: bool,
 }
 
+/// The fields of a Gateway that its Service depends on. An error in another field does not affect them.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ServiceRequest {
+    gateway_class_name: Parsed<String>,
+    infrastructure: Parsed<Infrastructure>,
+}
+
+/// The spec of a Service in haptic's namespace.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct ExistingSpec {
+    #[serde(rename = "type")]
+    kind: String,
+    ports: Parsed<Vec<Parsed<ServicePort>>>,
+}
+
 /// Returns the name of a Gateway's Service. An existing one keeps its name if the controller name changes.
 pub(crate) fn name(translation: &mut Translation, settings: &GatewaySettings, gateway: &str) -> Result<String> {
     let existing = EXISTING_SERVICES.first(translation, (gateway,))?;
     Ok(existing.unwrap_or_else(|| {
-        let start: String = format!("gw-{}", regex!("[^a-z0-9]+").replace_all(gateway, "-"))
+        let start: String = format!("{NAME_PREFIX}{}", regex!("[^a-z0-9]+").replace_all(gateway, "-"))
             .chars()
             .take(46)
             .collect();
@@ -64,20 +93,21 @@ pub(crate) fn name(translation: &mut Translation, settings: &GatewaySettings, ga
 
 /// Declares the Service. It keeps the ports of invalid listeners and of a rejected Gateway, so that an error does not
 /// cost the Gateway its address.
-pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
+pub(crate) fn declare(translation: &mut Translation, input: GatewayInput<ApiObject<ServiceRequest>>) -> Result<()> {
+    let metadata = input.item.metadata()?;
     let settings = &input.settings;
-    let services = Services::read(translation)?;
     let id = metadata.id();
     if settings.sharing.includes(&id) {
         return Ok(());
     }
+
     let name = name(translation, settings, &id)?;
     let gateway = Gateway::find(translation, &id)?;
     let mut ports = ports(translation, &id)?;
-    let mut service = translation.value(Query::object("services", &[&settings.namespace, &name]));
-    let services = services.inheriting(&service);
+    let mut service = read_service(translation, &settings.namespace, &name)?;
+    let services = SERVICES.value(translation)?.inheriting(&service);
     let existing = service["spec"].take();
+
     let mut addresses = usable_addresses(&gateway.unwrap_or_default().addresses).to_vec();
     let mut families = addresses.len();
     if ports.is_empty() {
@@ -101,42 +131,44 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     if ports.is_empty() {
         return Ok(());
     }
+
+    let infrastructure = required("spec.infrastructure", &input.item.spec()?.infrastructure)?;
     let mut spec = json!({ "type": services.kind, "selector": services.selector, "ports": ports });
     services.set_families(translation, &mut spec, &existing, families);
     if services.kind == "LoadBalancer" {
         services.set_load_balancer(translation, &mut spec, &existing);
-        if let Some(address) = load_balancer_ip(&addresses, &input) {
+        if let Some(address) = load_balancer_ip(&addresses, infrastructure) {
             spec["loadBalancerIP"] = address.into();
         }
     }
     if let Some(policy) = services.traffic_policy(&existing) {
         spec["externalTrafficPolicy"] = policy.into();
     }
-    let Infrastructure {
-        mut labels,
-        mut annotations,
-        ..
-    } = read("spec.infrastructure", &input.item["spec"]["infrastructure"])?;
+
+    let mut labels = infrastructure.labels.clone();
     labels.extend(services.labels);
     let own = [
         ("gateway.networking.k8s.io/gateway-name", &*metadata.name),
         ("haptic.rs/gateway-namespace", &metadata.namespace),
-        (CLASS_LABEL, gateway_class(&input)),
+        (CLASS_LABEL, gateway_class(&input.item)),
     ];
     labels.extend(
         own.iter()
             .filter(|(_, value)| value.len() <= MAX_LABEL_BYTES)
             .map(|(key, value)| ((*key).to_owned(), json!(value))),
     );
+
+    let mut annotations = infrastructure.annotations.clone();
     annotations.extend(services.annotations);
     annotations.insert("haptic.rs/gateway".to_owned(), id.into());
+
     let manifest = |namespace: &str, spec: Value| {
         let metadata = json!({ "name": name, "namespace": namespace, "labels": labels, "annotations": annotations });
         json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec })
     };
     translation.resource(manifest(&settings.namespace, spec));
     if services.aliases && metadata.namespace != settings.namespace {
-        let domain: String = translation.get(Query::setting("external_names").field(&["cluster_domain"]))?;
+        let domain = &EXTERNAL_NAMES.get(translation)?.cluster_domain;
         let target = format!("{name}.{}.svc.{domain}", settings.namespace);
         translation.resource(manifest(
             &metadata.namespace,
@@ -174,65 +206,93 @@ fn port(name: &Value, protocol: &str, number: &Value, target: &Value) -> Value {
 
 /// Returns the address for `loadBalancerIP`. Only an annotation can request two, and load balancers reject both forms
 /// together.
-fn load_balancer_ip<'a>(addresses: &'a [String], input: &GatewayInput) -> Option<&'a str> {
-    let annotations = input.item["spec"]["infrastructure"]["annotations"].as_object();
-    let texts = || {
-        annotations
-            .into_iter()
-            .flatten()
-            .filter_map(|(_, value)| value.as_str())
-    };
-    let is_annotated = |address: &str| addresses.len() > 1 && texts().any(|text| text.contains(address));
-    addresses
-        .first()
-        .map(String::as_str)
-        .filter(|address| !is_annotated(address))
+fn load_balancer_ip<'a>(addresses: &'a [String], infrastructure: &Infrastructure) -> Option<&'a str> {
+    let first = addresses.first()?;
+    let mut texts = infrastructure.annotations.values().filter_map(Value::as_str);
+    if addresses.len() > 1 && texts.any(|text| text.contains(first)) {
+        return None;
+    }
+    Some(first)
 }
 
-/// Emits the name of a Service that haptic has created for a Gateway.
-pub(crate) fn publish_existing(translation: &mut Translation, service: Value) -> Result<()> {
-    let metadata: crate::translation::Metadata = crate::translation::parse(&service["metadata"])?;
+/// Returns a Service as JSON, because its fields are written back. It is null if it does not exist.
+fn read_service(translation: &mut Translation, namespace: &str, name: &str) -> Result<Value> {
+    Ok(translation
+        .object(Resource::Services, &[namespace, name])?
+        .unwrap_or_default())
+}
+
+/// Emits the name and the ports of a Service that haptic has created for a Gateway.
+pub(crate) fn publish_existing(translation: &mut Translation, service: ApiObject<ExistingSpec>) -> Result<()> {
+    let metadata = service.metadata()?;
+    let Some(spec) = service.valid_spec() else {
+        return Ok(());
+    };
+
     let is_owned = metadata.labels["haptic.rs/owner"]
         .as_str()
         .is_some_and(|owner| !owner.is_empty());
-    if let Some(gateway) = metadata.annotation("haptic.rs/gateway").and_then(Value::as_str)
-        && is_owned
-        && service["spec"]["type"] != "ExternalName"
-    {
+    let gateway = metadata
+        .annotation("haptic.rs/gateway")
+        .and_then(Value::as_str)
+        .filter(|_| is_owned && spec.kind != "ExternalName");
+    if let Some(gateway) = gateway {
         EXISTING_SERVICES.emit(translation, (gateway,), &metadata.name);
+    }
+
+    let has_prefix = metadata.name.starts_with(NAME_PREFIX);
+    if !has_prefix && gateway.is_none() {
+        return Ok(());
+    }
+
+    for (port, pod_port) in valid_items(&spec.ports).filter_map(forwarding) {
+        FORWARDED_PORTS.emit(translation, (&metadata.name, port), &pod_port);
+        if has_prefix {
+            USED_POD_PORTS.insert(translation, (pod_port,));
+        }
     }
     Ok(())
 }
 
-pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    if !needs_protection(translation, &input)? {
-        return Ok(());
-    }
+/// Returns the number of a port and that of its target.
+fn forwarding(port: &ServicePort) -> Option<(u64, u64)> {
+    let PortReference::Number(target) = port.target_port else {
+        return None;
+    };
+    Some((port.port.try_into().ok()?, target.try_into().ok()?))
+}
 
-    translation.perform(haptic_model::translation::Action::KeepResources {
-        snippet: "gateway-service",
-    })
+/// Returns the pod ports to which the Services of Gateways forward, including those of deleted Gateways.
+pub(super) fn used_pod_ports(translation: &mut Translation) -> Result<Vec<u64>> {
+    let keys = USED_POD_PORTS.keys(translation, ())?;
+    Ok(keys.into_iter().map(|(port,)| port).collect())
+}
+
+pub(crate) fn keep(translation: &mut Translation, input: GatewayInput<ApiObject<ServiceRequest>>) -> Result<()> {
+    if needs_protection(translation, &input)? {
+        translation.host.keep_resources("gateway-service")?;
+    }
+    Ok(())
 }
 
 /// Returns whether a Gateway's Service must be protected from deletion although this render may not declare it.
 ///
 /// A Gateway that haptic does not serve keeps its Service, unless it has moved to another GatewayClass that exists. A
 /// Service that the watch has not delivered yet is protected as well.
-fn needs_protection(translation: &mut Translation, input: &GatewayInput) -> Result<bool> {
-    let metadata = input.metadata()?;
+fn needs_protection(translation: &mut Translation, input: &GatewayInput<ApiObject<ServiceRequest>>) -> Result<bool> {
+    let metadata = input.item.metadata()?;
     let settings = &input.settings;
-    let class = gateway_class(input);
-    let name = name(translation, settings, &metadata.id())?;
-    let has_class = !translation
-        .value(Query::object("gatewayclasses", &[class]).field(&["metadata", "name"]))
-        .is_null();
+    let class = gateway_class(&input.item);
+    let has_class = translation.exists(Resource::GatewayClasses, &[class])?;
     let is_served = CLASSES.count(translation, (class,))? > 0;
-    let selector = Services::read(translation)?.selector;
-    let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
-    let alias = service
-        .is_null()
-        .then(|| translation.value(Query::object("services", &[&metadata.namespace, &name])));
-    let recorded = alias.as_ref().unwrap_or(&service);
+
+    let name = name(translation, settings, &metadata.id())?;
+    let service = read_service(translation, &settings.namespace, &name)?;
+    let recorded = match service {
+        Value::Null => &read_service(translation, &metadata.namespace, &name)?,
+        _ => &service,
+    };
+
     // A name that is too long for a label is not recorded.
     let label = Some(class).filter(|class| class.len() <= MAX_LABEL_BYTES);
     let has_moved = has_class && !recorded.is_null() && recorded["metadata"]["labels"][CLASS_LABEL].as_str() != label;
@@ -244,7 +304,8 @@ fn needs_protection(translation: &mut Translation, input: &GatewayInput) -> Resu
     if needs_no_protection {
         return Ok(false);
     }
-    if !service.is_null() && service["spec"]["selector"] == selector {
+
+    if !service.is_null() && service["spec"]["selector"] == SERVICES.get(translation)?.selector {
         let problem = format!(
             "GatewayClass {class} {}",
             if has_class {
@@ -274,14 +335,9 @@ fn needs_protection(translation: &mut Translation, input: &GatewayInput) -> Resu
     Ok(true)
 }
 
-fn gateway_class(input: &GatewayInput) -> &str {
-    input.item["spec"]["gatewayClassName"].as_str().unwrap_or_default()
-}
-
-// === impl Services ===
-
-impl Services {
-    fn read(translation: &mut Translation) -> Result<Self> {
-        translation.get(Query::setting("gateway_services"))
-    }
+fn gateway_class(gateway: &ApiObject<ServiceRequest>) -> &str {
+    let name = gateway
+        .valid_spec()
+        .and_then(|spec| spec.gateway_class_name.0.as_deref().ok());
+    name.unwrap_or_default()
 }

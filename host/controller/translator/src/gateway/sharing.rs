@@ -7,6 +7,7 @@
 mod certificates;
 pub(crate) mod claims;
 pub(crate) mod holders;
+mod ingress;
 pub(crate) mod moving;
 #[cfg(test)]
 mod tests;
@@ -16,7 +17,10 @@ use serde_json::Value;
 pub(crate) use self::certificates::publish_certificates;
 use crate::{
     gateway::{claims::Gateway, objects::ListenerMode},
-    translation::{Finding, Query, Reason, Result, Translation},
+    translation::{
+        Finding, Reason, Result, Translation,
+        settings::{HTTP_PORT, HTTPS_PORT, PUBLIC_HTTPS_PORT, SHARED_GATEWAYS, TLS_PASSTHROUGH},
+    },
 };
 
 const PUBLIC_HTTP_PORT: u64 = 80;
@@ -37,7 +41,7 @@ pub(crate) struct SharingSettings {
 
 /// Reports the settings that do not work with shared Gateways.
 pub(crate) fn report_settings(translation: &mut Translation) -> Result<()> {
-    for id in translation.setting::<Vec<String>>("shared_gateways")? {
+    for id in SHARED_GATEWAYS.value(translation)? {
         if !Gateway::exists(translation, &id)? {
             let message = format!("shared_gateways lists {id}, which is not a Gateway of haptic's classes");
             let hint = "create the Gateway, or fix the name";
@@ -45,10 +49,7 @@ pub(crate) fn report_settings(translation: &mut Translation) -> Result<()> {
         }
     }
 
-    if !translation
-        .get::<Vec<String>>(Query::hook("frontend-gateway"))?
-        .is_empty()
-    {
+    if !translation.hook_words("frontend-gateway")?.is_empty() {
         let message = "the hook frontend-gateway does not apply to the listeners on the ports of the Ingresses";
         let hint = "move its rules to the hook routed, with the condition `{ var(txn.listener) -m found }`";
         translation.warn(&Finding::warning(Reason::TemplateWarning, message, hint));
@@ -58,18 +59,18 @@ pub(crate) fn report_settings(translation: &mut Translation) -> Result<()> {
 
 impl SharingSettings {
     pub(super) fn read(translation: &mut Translation) -> Result<Self> {
-        let gateways: Vec<String> = translation.setting("shared_gateways")?;
+        let gateways = SHARED_GATEWAYS.value(translation)?;
         if gateways.is_empty() {
             return Ok(Self::default());
         }
 
         Ok(Self {
             gateways,
-            http_port: translation.setting("http_port")?,
-            https_port: translation.setting("https_port")?,
-            public_https_port: translation.setting("public_https_port")?,
-            tls_passthrough: translation.setting("tls_passthrough")?,
-            ingress_status: translation.value(Query::installation("ingress_status")),
+            http_port: HTTP_PORT.value(translation)?,
+            https_port: HTTPS_PORT.value(translation)?,
+            public_https_port: PUBLIC_HTTPS_PORT.value(translation)?.unwrap_or_default(),
+            tls_passthrough: TLS_PASSTHROUGH.value(translation)?,
+            ingress_status: translation.installation()?.ingress_status.clone(),
         })
     }
 

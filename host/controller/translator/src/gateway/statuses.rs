@@ -7,8 +7,7 @@ use crate::gateway::{
     claims::{Gateway, ListenerOwner, ListenerSet},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
     listeners::{ATTACHED_SETS, ListenerReport, REPORTS, SOCKETS},
-    objects::{GROUP, GatewayInput, ListenerMode},
-    ports::has_insecure_fallback,
+    objects::{ApiObject, GROUP, GatewayInput, ListenerMode},
     route::ATTACHED_ROUTES,
     services::GatewayAddresses,
 };
@@ -19,10 +18,10 @@ const TRACKS_BINDS: Collection<(), bool> = Collection::new("_gateway-tracks-bind
 /// The set of the sockets that the snippet `_gateway-binds` has printed, by Gateway, port and mode or `sni`.
 const BOUND_SOCKETS: Collection<(String, u64, String), bool> = Collection::new("_gateway-bound-sockets");
 
-pub(crate) fn write_gateway_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
+pub(crate) fn write_gateway_status(translation: &mut Translation, input: GatewayInput<ApiObject>) -> Result<()> {
+    let metadata = input.item.metadata()?;
     let id = metadata.id();
-    let reports = collect_reports(translation, &ListenerOwner::from_gateway(&metadata))?;
+    let reports = collect_reports(translation, &ListenerOwner::from_gateway(metadata))?;
     let sets = ATTACHED_SETS.count(translation, (&id,))?;
     let (Some(gateway), Some(reports)) = (Gateway::find(translation, &id)?, reports) else {
         return Ok(());
@@ -56,7 +55,7 @@ pub(crate) fn write_gateway_status(translation: &mut Translation, input: Gateway
                 .as_ref(),
         );
     }
-    if has_insecure_fallback(&gateway) {
+    if gateway.frontend_tls.has_insecure_fallback() {
         let problem = Problem::new(
             Reason::ConfigurationChanged,
             "clients without a valid certificate are accepted",
@@ -71,10 +70,10 @@ pub(crate) fn write_gateway_status(translation: &mut Translation, input: Gateway
     Ok(())
 }
 
-pub(crate) fn write_set_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    let reports = collect_reports(translation, &ListenerOwner::from_set(&metadata))?;
-    let (Some(set), Some(reports)) = (ListenerSet::find(translation, &metadata)?, reports) else {
+pub(crate) fn write_set_status(translation: &mut Translation, object: ApiObject) -> Result<()> {
+    let metadata = object.metadata()?;
+    let reports = collect_reports(translation, &ListenerOwner::from_set(metadata))?;
+    let (Some(set), Some(reports)) = (ListenerSet::find(translation, metadata)?, reports) else {
         return Ok(());
     };
     let serves = reports.iter().any(|report| report.valid);
@@ -103,27 +102,30 @@ pub(crate) fn write_set_status(translation: &mut Translation, input: GatewayInpu
 
 fn collect_reports(translation: &mut Translation, owner: &ListenerOwner) -> Result<Option<Vec<ListenerReport>>> {
     let mut reports = REPORTS.first(translation, owner.key())?;
-    if TRACKS_BINDS.find(translation, ()) == Some(true) {
-        for report in reports.iter_mut().flatten() {
-            let Some((gateway, port, mode)) = &report.socket else {
-                continue;
-            };
-            // If the port has TLS listeners, the frontend that routes by SNI name binds it.
-            let modes = SOCKETS.keys(translation, (gateway, port))?;
-            let by_sni = modes
-                .iter()
-                .any(|(_, _, mode)| matches!(mode, ListenerMode::Passthrough | ListenerMode::Terminate));
-            let needed = [
-                (*mode != ListenerMode::Passthrough).then(|| mode.name()),
-                by_sni.then_some("sni"),
-            ];
-            report.is_unbound = needed
-                .into_iter()
-                .flatten()
-                .any(|name| !BOUND_SOCKETS.contains(translation, (gateway, port, name)));
+    if TRACKS_BINDS.first(translation, ())?.is_none() {
+        return Ok(reports);
+    }
+
+    for report in reports.iter_mut().flatten() {
+        if let Some((gateway, port, mode)) = &report.socket {
+            report.is_unbound = !is_bound(translation, gateway, *port, *mode)?;
         }
     }
     Ok(reports)
+}
+
+/// Returns whether HAProxy has all sockets that a listener needs.
+fn is_bound(translation: &mut Translation, gateway: &str, port: u64, mode: ListenerMode) -> Result<bool> {
+    if mode != ListenerMode::Passthrough && !BOUND_SOCKETS.contains(translation, (gateway, port, mode.name())) {
+        return Ok(false);
+    }
+
+    // If the port has TLS listeners, the frontend that routes by SNI name binds it.
+    let modes = SOCKETS.keys(translation, (gateway, port))?;
+    let by_sni = modes
+        .iter()
+        .any(|(.., mode)| matches!(mode, ListenerMode::Passthrough | ListenerMode::Terminate));
+    Ok(!by_sni || BOUND_SOCKETS.contains(translation, (gateway, port, "sni")))
 }
 
 fn unbound_socket_problem(reports: &[ListenerReport]) -> Option<Problem> {

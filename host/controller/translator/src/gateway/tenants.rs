@@ -8,15 +8,17 @@
 pub(crate) mod sets;
 pub(crate) mod wildcards;
 
-use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation};
+use std::sync::Arc;
+
+use crate::translation::{Collection, Finding, Metadata, Parsed, Reason, Result, Translation};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
     gateway::{
         listeners::{PARENTS, ParentListener, RouteParent},
-        objects::{GatewayInput, Reference, items, read},
-        permissions::{admits, with_wildcards},
+        objects::{ApiObject, Listener, Reference, valid_items},
+        permissions::{AllowedNamespaces, admits, with_wildcards},
     },
     ingress::owners::{HostOwner, OWNERS},
 };
@@ -55,23 +57,33 @@ struct NamespaceClaim {
 }
 
 /// A name, and the namespace that owns it.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct OwnedName(String, String);
 
 /// A listener with a host name.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct NamedListener {
     namespace: String,
     port: Value,
-    allowed: Value,
+    allowed: AllowedNamespaces,
     is_tenant: bool,
 }
 
+/// The fields with which a route or a ListenerSet claims names. The object's own unit reports those of the wrong type.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ClaimingSpec {
+    hostnames: Parsed<Vec<String>>,
+    parent_refs: Parsed<Vec<Parsed<Reference>>>,
+    parent_ref: Parsed<Reference>,
+    listeners: Parsed<Vec<Listener>>,
+}
+
 /// Claims a route's names on the listeners that are programmed.
-pub(crate) fn claim_hosts(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    ClaimPhase::FINAL.for_each_route_host(translation, &input, |translation, gateway_claims, listener, name| {
-        gateway_claims.claim(translation, &metadata, name)?;
+pub(crate) fn claim_hosts(translation: &mut Translation, route: ApiObject<ClaimingSpec>) -> Result<()> {
+    let metadata = route.metadata()?;
+    ClaimPhase::FINAL.for_each_route_host(translation, &route, |translation, gateway_claims, listener, name| {
+        gateway_claims.claim(translation, metadata, name)?;
         wildcards::publish_wide_route(translation, gateway_claims.gateway, listener, name, &metadata.namespace);
         Ok(())
     })
@@ -158,11 +170,11 @@ fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bo
         .map(|claim| claim.namespace)))
 }
 
-fn shared_owner(translation: &mut Translation, name: &str, is_shared: bool) -> Result<Option<HostOwner>> {
+fn shared_owner(translation: &mut Translation, name: &str, is_shared: bool) -> Result<Option<Arc<HostOwner>>> {
     if !is_shared || name.is_empty() {
         return Ok(None);
     }
-    OWNERS.first(translation, (name,))
+    OWNERS.first_shared(translation, (name,))
 }
 
 /// Returns whether a namespace differs from the Gateway's. The Gateway's own namespace is trusted with all requests.
@@ -206,35 +218,33 @@ impl ClaimPhase {
     fn for_each_route_host(
         &self,
         translation: &mut Translation,
-        input: &GatewayInput,
+        route: &ApiObject<ClaimingSpec>,
         mut on_host: impl FnMut(&mut Translation, GatewayClaims<'_>, &ParentListener, &str) -> Result<()>,
     ) -> Result<()> {
-        let own = input.metadata()?.namespace;
-        let spec = &input.item["spec"];
-        let kind = input.item["kind"].as_str().unwrap_or_default();
-        // The route's own unit reports fields of the wrong type.
-        let Ok(hostnames) = read::<Vec<String>>("spec.hostnames", &spec["hostnames"]) else {
+        let own = &route.metadata()?.namespace;
+        let Some(spec) = route.valid_spec() else {
             return Ok(());
         };
-        let references = items(&spec["parentRefs"])
-            .iter()
-            .filter_map(|parent_ref| read("spec.parentRefs", parent_ref).ok());
-        for reference in references.filter(Reference::is_gateway_api) {
-            let namespace = reference.namespace_or(&own);
+        let Parsed(Ok(hostnames)) = &spec.hostnames else {
+            return Ok(());
+        };
+
+        for reference in valid_items(&spec.parent_refs).filter(|reference| reference.is_gateway_api()) {
+            let namespace = reference.namespace_or(own);
             let key = (reference.kind_or("Gateway"), namespace, &reference.name);
-            let Some(parent) = self.parents.first(translation, key)? else {
+            let Some(parent) = self.parents.first_shared(translation, key)? else {
                 continue;
             };
             let gateway_claims = self.for_gateway(&parent.gateway);
             for listener in parent
                 .listeners
                 .iter()
-                .filter(|listener| listener.is_selected(&reference, kind))
+                .filter(|listener| listener.is_selected(reference, &route.kind))
             {
-                if !admits(translation, &listener.namespaces, namespace, &own) {
+                if !admits(translation, &listener.namespaces, namespace, own) {
                     continue;
                 }
-                for name in listener.names(&hostnames) {
+                for name in listener.names(hostnames) {
                     if gateway_claims.receives_requests(translation, listener, name)? {
                         on_host(translation, gateway_claims, listener, name)?;
                     }

@@ -3,15 +3,18 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{claims, class, listeners, objects::GatewayInput, ports, route};
-use crate::translation::{
-    Result, Translation,
-    testing::{Translated, record},
+use super::{claims, class, listeners, permissions, ports, route};
+use crate::{
+    stages::UnitItem,
+    translation::{
+        Result, Translation,
+        testing::{Translated, record},
+    },
 };
 
 /// Runs the function of a unit. An object without a kind is an HTTPRoute.
-pub(super) fn run<O: Serialize>(
-    function: fn(&mut Translation, GatewayInput) -> Result<O>,
+pub(super) fn run<I: UnitItem, O: Serialize>(
+    function: fn(&mut Translation, I) -> Result<O>,
     item: &Value,
     world: &Value,
 ) -> Translated {
@@ -20,7 +23,7 @@ pub(super) fn run<O: Serialize>(
         fields.entry("kind").or_insert("HTTPRoute".into());
     }
     record(world, |translation| {
-        let input = GatewayInput::read(translation, item)?;
+        let input = I::read(translation, &item.to_string())?;
         function(translation, input)
     })
 }
@@ -50,9 +53,9 @@ impl World {
         world
     }
 
-    fn run<O: Serialize>(
+    fn run<I: UnitItem, O: Serialize>(
         &mut self,
-        function: fn(&mut Translation, GatewayInput) -> Result<O>,
+        function: fn(&mut Translation, I) -> Result<O>,
         item: &Value,
     ) -> Translated {
         let translated = run(function, item, &self.0);
@@ -119,8 +122,11 @@ fn a_backend_in_another_namespace_needs_a_grant_for_this_kind_and_name() {
     ] {
         let mut world = World::with_listener(json!({}));
         let from = json!([{ "group": "gateway.networking.k8s.io", "kind": kind, "namespace": "edge" }]);
-        world.0["objects referencegrants shop spec"] =
-            json!([{ "from": from, "to": [{ "kind": "Service", "name": name }] }]);
+        let spec = json!({ "from": from, "to": [{ "kind": "Service", "name": name }] });
+        world.run(
+            permissions::publish_grant,
+            &json!({ "metadata": { "namespace": "shop" }, "spec": spec }),
+        );
         let route = world.route(
             "edge",
             json!({ "rules": [{ "backendRefs": [{ "namespace": "shop", "name": "web", "port": 80 }] }] }),
@@ -193,7 +199,7 @@ fn a_rule_pays_for_each_pair_of_a_match_and_a_backend() {
 
 #[test]
 fn a_long_name_has_a_limited_number_of_wildcards() {
-    assert!(super::permissions::with_wildcards(&"a.".repeat(100_000)).count() < 300);
+    assert!(permissions::with_wildcards(&"a.".repeat(100_000)).count() < 300);
 }
 
 #[test]
@@ -202,9 +208,9 @@ fn a_failed_route_is_closed_only_if_it_is_protected() {
         let rule = json!({ "matches": [{ "path": path }], "filters": [{ "type": filter }] });
         let spec = json!({ "parentRefs": [{ "name": "main" }], "hostnames": ["a.test"], "rules": [rule] });
         let mut world = World::with_listener(json!({})).0;
-        world["item  metadata namespace"] = json!("edge");
-        world["item  spec hostnames"] = spec["hostnames"].clone();
-        world["item "] =
+        world["item metadata namespace"] = json!("edge");
+        world["item spec hostnames"] = spec["hostnames"].clone();
+        world["item"] =
             json!({ "kind": "HTTPRoute", "metadata": { "namespace": "edge", "name": "web" }, "spec": spec });
         record(&world, route::closed::close)
     };

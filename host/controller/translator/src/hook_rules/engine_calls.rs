@@ -195,8 +195,8 @@ mod tests {
         let only = call(DECISION, ["# http-request deny", "http-response del-header a", ""]);
 
         assert_eq!(only.stages, ["client", "key", "route", "decision"]);
-        assert!(only.earlier_ends.is_empty());
-        assert!(only.shared_ends.is_empty());
+        assert_eq!(only.earlier_ends.len(), 0);
+        assert_eq!(only.shared_ends.len(), 0);
     }
 
     #[test]
@@ -205,7 +205,7 @@ mod tests {
 
         let first = call("client", texts);
         assert_eq!(first.stages, ["client"]);
-        assert!(first.earlier_ends.is_empty());
+        assert_eq!(first.earlier_ends.len(), 0);
 
         let second = call("route", texts);
         assert_eq!(second.stages, ["key", "route"]);

@@ -1,6 +1,5 @@
 //! The settings of a backend.
 
-pub(crate) mod nearby;
 pub(crate) mod resilience;
 
 use crate::translation::{Finding, without_nulls};

@@ -1,14 +1,14 @@
 //! Canaries. The main Ingress declares the routes and the canary's backend, so that its policy applies to both.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Detail, Finding, Metadata, Reason, Result, Translation};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::{
     ServiceRef, Spec,
-    facts::{HostFact, NamespaceHosts},
+    facts::HostFact,
+    neighbours::{self, NeighbourIndex},
     summary::{IngressSummary, SUMMARIES},
 };
 use crate::annotations::unenforced::{Protection, UnenforcedKeys};
@@ -17,14 +17,24 @@ use crate::options::{CertificateMode, Options, Satisfy};
 /// The options that a canary's backend does not take from the main Ingress.
 pub(super) const BALANCE_OPTIONS: [&str; 2] = ["load-balance", "hash-by"];
 
+/// The set of the hosts that have a canary, by namespace and host.
+pub(crate) const CANARY_HOSTS: Collection<(String, String), bool> = Collection::new("_ingress-canary-hosts");
+
+/// The paths of the canaries, by namespace, host and path.
+const CANARY_PATHS: Collection<(String, String, String), CanaryPath> = Collection::new("_ingress-canary-paths");
+
 /// One path of a canary.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct CanaryPath {
     name: String,
-    pub(super) path: String,
     pub(super) service: ServiceRef,
     pub(super) options: Options,
     protection: Options,
+}
+
+/// Requests the index in which [`report`] finds the main Ingresses. A closed canary needs it too.
+pub(super) fn request_main_paths(translation: &mut Translation, namespace: &str) {
+    NeighbourIndex::MainPaths.request(translation, namespace);
 }
 
 /// Emits the paths of a canary, so that the main Ingresses of its namespace can read them.
@@ -37,7 +47,7 @@ pub(super) fn publish_paths(
     translation.spend_copies(spec.paths().count(), &(&summary.options, &summary.protection))?;
 
     for (host, path) in spec.host_paths() {
-        let Some(service) = ServiceRef::parse(&path.backend) else {
+        let Some(service) = path.backend.service() else {
             continue;
         };
         if summary
@@ -57,17 +67,23 @@ pub(super) fn publish_paths(
         if keys.report(translation, Protection::enforced_if(summary.protected))? {
             continue;
         }
-        let options = summary.options.clone().unwrap_or_default();
-        let protection = summary.protection.clone();
+
         let canary_path = CanaryPath {
             name: metadata.name.clone(),
-            path: path.text(),
-            service,
-            options,
-            protection,
+            service: service.clone(),
+            options: summary.options.clone().unwrap_or_default(),
+            protection: summary.protection.clone(),
         };
-        HostFact::Canary(Box::new(canary_path)).emit(translation, &metadata.namespace, host);
+        CANARY_PATHS.emit(translation, (&metadata.namespace, host, path.text()), &canary_path);
+        CANARY_HOSTS.insert(translation, (&metadata.namespace, host));
     }
+    Ok(())
+}
+
+/// Emits one fact for all canaries of a host, so that their number costs its other Ingresses nothing.
+#[expect(clippy::unnecessary_wraps, reason = "the signature of a unit")]
+pub(crate) fn mark_host(translation: &mut Translation, (namespace, host): (String, String)) -> Result<()> {
+    HostFact::Canary.emit(translation, &namespace, &host);
     Ok(())
 }
 
@@ -76,41 +92,34 @@ pub(super) fn report(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,
-    hosts: &NamespaceHosts<'_>,
     summary: &IngressSummary,
 ) -> Result<()> {
     let namespace = &metadata.namespace;
-    let main = main_paths(translation, &metadata.namespace, spec)?;
     let mut ignored = BTreeSet::new();
     for (host, path) in spec.host_paths() {
-        let name = [host, &path.text()].concat();
-        let facts = hosts.facts(translation, host)?;
-        translation.warn(&match facts.canary(&path.text()) {
-            _ if !main.contains_key(&name) => {
-                let cause = "no other Ingress of the namespace has that host and path";
-                let message = format!("the canary for {name} has no effect, because {cause}");
-                Finding::warning(Reason::UnresolvedReference, message, "create the main Ingress")
-                    .with_detail(Detail::NoMainIngress)
-            }
+        let location = [host, path.text()].concat();
+        let main = main_options(translation, namespace, &location)?;
+        if main.is_empty() {
+            translation.warn(&without_main(&location));
+            continue;
+        }
+
+        match CanaryPath::oldest(translation, namespace, host, path.text())? {
             None => {
-                let message = format!("the canary for {name} gets no requests");
-                Finding::warning(
-                    Reason::RouteClosed,
-                    message,
-                    "fix the other findings, and use a Service",
-                )
+                let message = format!("the canary for {location} gets no requests");
+                let hint = "fix the other findings, and use a Service";
+                translation.warn(&Finding::warning(Reason::RouteClosed, message, hint));
             }
-            Some(first) if first.name != metadata.name => {
-                let message = format!("{name} already has the canary {namespace}/{}", first.name);
+            Some(oldest) if oldest.name != metadata.name => {
+                let message = format!("{location} already has the canary {namespace}/{}", oldest.name);
                 // An error would deny a renamed canary, because GitOps tools prune the old one after the apply.
-                Finding::warning(Reason::RouteConflict, message, "use one canary for each path")
+                let finding = Finding::warning(Reason::RouteConflict, message, "use one canary for each path");
+                translation.warn(&finding);
             }
-            Some(_) => {
-                ignored.extend(ignored_options(summary, &main[&name]));
-                continue;
-            }
-        });
+            Some(_) => ignored.extend(ignored_options(summary, &main)),
+        }
     }
+
     if !ignored.is_empty() {
         let names = ignored.into_iter().collect::<Vec<_>>().join(", ");
         let message =
@@ -118,6 +127,7 @@ pub(super) fn report(
         let hint = "set them on the main Ingress, or remove them from the canary and its RoutePolicies";
         translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint));
     }
+
     if spec.has_default_backend() {
         let message = "spec.defaultBackend of a canary has no effect";
         translation.warn(
@@ -127,6 +137,12 @@ pub(super) fn report(
         );
     }
     Ok(())
+}
+
+fn without_main(location: &str) -> Finding {
+    let cause = "no other Ingress of the namespace has that host and path";
+    let message = format!("the canary for {location} has no effect, because {cause}");
+    Finding::warning(Reason::UnresolvedReference, message, "create the main Ingress").with_detail(Detail::NoMainIngress)
 }
 
 /// Returns the options of a canary that none of the main Ingresses has. [`CanaryPath::is_protected_by_main`] reports
@@ -149,39 +165,27 @@ fn ignored_options(canary: &IngressSummary, main: &[Options]) -> Vec<String> {
     names
 }
 
-/// Returns the options of the main Ingresses for each host and path of `canary` that has one.
-fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> Result<BTreeMap<String, Vec<Options>>> {
-    let all = Query::objects("ingresses", &[namespace]);
-    let names: Vec<String> = translation.get(all.clone().field(&["metadata", "name"]))?;
-    let specs: Vec<Value> = translation.get(all.field(&["spec"]))?;
-    let mut paths = BTreeMap::<_, Vec<_>>::new();
-    let wanted: BTreeSet<_> = canary
-        .host_paths()
-        .map(|(host, path)| [host, &path.text()].concat())
-        .collect();
-    for (name, spec) in names
-        .iter()
-        .zip(specs)
-        .filter_map(|(name, spec)| Some((name, Spec::parse(&spec)?)))
-    {
-        for path in spec
-            .host_paths()
-            .map(|(host, path)| [host, &path.text()].concat())
-            .filter(|key| wanted.contains(key))
-        {
-            let summary = SUMMARIES.first(translation, (namespace, name))?.unwrap_or_default();
-            if !summary.is_canary() {
-                paths
-                    .entry(path)
-                    .or_default()
-                    .push(summary.options.unwrap_or(summary.own));
-            }
-        }
+/// Returns the options of each main Ingress for a host and path.
+fn main_options(translation: &mut Translation, namespace: &str, location: &str) -> Result<Vec<Options>> {
+    let mut options = Vec::new();
+    for name in neighbours::main_ingresses(translation, namespace, location)? {
+        let summary = SUMMARIES.first(translation, (namespace, name))?.unwrap_or_default();
+        options.push(summary.options.unwrap_or(summary.own));
     }
-    Ok(paths)
+    Ok(options)
 }
 
 impl CanaryPath {
+    /// Returns the canary that gets requests for a path.
+    pub(super) fn oldest(
+        translation: &mut Translation,
+        namespace: &str,
+        host: &str,
+        path: &str,
+    ) -> Result<Option<Self>> {
+        CANARY_PATHS.first(translation, (namespace, host, path))
+    }
+
     /// Returns whether the main Ingress has all the access control of the canary, and reports it otherwise.
     pub(super) fn is_protected_by_main(&self, translation: &mut Translation, namespace: &str, main: &Options) -> bool {
         let satisfy = Some(Satisfy::All);

@@ -1,14 +1,25 @@
 //! The crt-list entries of a certificate. A host with a client CA needs one of its own.
 
-use std::collections::BTreeMap;
+mod index;
 
-use crate::translation::{
-    Certificate, Collection, Finding, Metadata, Query, Reason, Result, Translation, distinct, pair,
-};
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::{Spec, facts::NamespaceHosts, owners, parent_wildcard};
+use self::index::DependentNames;
+pub(super) use self::index::TlsIndex;
+use super::{
+    Spec,
+    facts::NamespaceHosts,
+    neighbours::{self, NeighbourIndex},
+    owners, parent_wildcard,
+};
+use crate::{
+    secrets::{Certificate, declare_certificate},
+    translation::{
+        Collection, Finding, Metadata, Reason, Resource, Result, Translation, distinct, settings::DEFAULT_CERTIFICATE,
+    },
+};
 
 /// The hosts with a client CA, by the wildcard directly above them.
 pub(crate) const CA_HOSTS: Collection<(String,), CaHost> = Collection::new("ingress-ca-hosts");
@@ -16,24 +27,20 @@ pub(crate) const CA_HOSTS: Collection<(String,), CaHost> = Collection::new("ingr
 /// The number of names that one entry excludes.
 const MAX_EXCLUSIONS: usize = 100;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct CertificateInput {
-    metadata: Metadata,
-    /// The names that the certificate is for.
-    names: Vec<String>,
-    /// The names in the certificate, if it also serves the rules' hosts that no entry of `spec.tls` lists.
-    subjects: Vec<String>,
-    spec: Option<Spec>,
-    /// The aliases and redirecting names, each with the host whose certificate it needs.
-    extra_hosts: BTreeMap<String, String>,
+/// The hosts of an Ingress that its certificates may serve besides their own.
+pub(crate) struct CertificateHosts<'a> {
+    metadata: &'a Metadata,
+    tls: TlsIndex<'a>,
+    rule_hosts: DependentNames<'a>,
+    /// The aliases and redirecting names.
+    extra_hosts: DependentNames<'a>,
 }
 
 #[derive(Serialize)]
 pub(crate) struct CrtListEntry {
     /// The SNI filters. With a CA, the first is its only host.
-    sni: Vec<String>,
-    ca: Option<String>,
+    pub(super) sni: Vec<String>,
+    pub(super) ca: Option<String>,
 }
 
 /// A host without an entry in `spec.tls`, and the namespace and name of the Secret for it.
@@ -41,59 +48,41 @@ pub(crate) struct CrtListEntry {
 pub(super) struct BorrowedCertificate(pub(super) String, pub(super) [String; 2]);
 
 /// A host with a client CA, and the namespace and creation time of its Ingress.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CaHost {
     pub(crate) host: String,
     pub(super) namespace: String,
     pub(super) created: String,
 }
 
+/// Returns the entries of a certificate for some names. `subjects` are the names in the certificate, if it also serves the
+/// rules' hosts that no entry of `spec.tls` lists.
 pub(crate) fn entries(
     translation: &mut Translation,
-    CertificateInput {
-        metadata,
-        mut names,
-        subjects,
-        spec,
-        extra_hosts,
-    }: CertificateInput,
+    ingress: &CertificateHosts<'_>,
+    mut names: Vec<String>,
+    subjects: &[String],
 ) -> Result<Vec<CrtListEntry>> {
-    let hosts = NamespaceHosts::for_namespace(&metadata.namespace);
-    if let Some(spec) = &spec {
-        let candidates = spec.count_certificate_hosts() + names.len() + subjects.len();
-        translation.spend_comparisons(spec.hosts().count() + extra_hosts.len(), candidates)?;
-    }
+    let namespace = &ingress.metadata.namespace;
+    let hosts = NamespaceHosts::for_namespace(namespace);
 
     // An entry without hosts has the names in its certificate, which no Ingress has claimed.
-    let listed: Vec<&str> = spec
-        .iter()
-        .flat_map(Spec::certificates)
-        .flat_map(|(_, hosts)| hosts)
-        .collect();
-    if spec.is_some() && !names.is_empty() {
-        remove_foreign_names(translation, &metadata.namespace, &listed, &mut names)?;
+    if !names.is_empty() {
+        remove_foreign_names(translation, namespace, &ingress.tls, &mut names)?;
         if names.is_empty() {
             return Ok(Vec::new());
         }
     }
 
-    let covered: Vec<_> = spec
-        .iter()
-        .flat_map(Spec::hosts)
-        .filter(|host| !host.is_empty() && names.contains(&parent_wildcard(host)))
-        .collect();
-    for host in covered {
+    for host in ingress.rule_hosts.below(translation, &names)? {
         if hosts.facts(translation, host)?.client_ca().is_some() {
             names.push(host.to_owned());
         }
     }
-    let is_subject = |host: &&str| is_valid_for(&subjects, host);
-    for (spec, host) in spec
-        .iter()
-        .flat_map(|spec| spec.hosts().filter(is_subject).map(move |host| (spec, host)))
-    {
+
+    for host in ingress.rule_hosts.covered_by(translation, subjects)? {
         // A host with a client CA is skipped, because `borrow` selects its certificate.
-        if secret_for(spec, host).is_none()
+        if !ingress.tls.has_secret_for(host)
             && !hosts.has_tls(translation, host)?
             && hosts.facts(translation, host)?.client_ca().is_none()
         {
@@ -101,30 +90,39 @@ pub(crate) fn entries(
         }
     }
     if !subjects.is_empty() {
-        leave_to_default(translation, &hosts, &subjects, &mut names)?;
+        leave_to_default(translation, &hosts, subjects, &mut names)?;
         if names.is_empty() {
             return Ok(Vec::new());
         }
     }
-    let extras: Vec<_> = extra_hosts
-        .into_iter()
-        .filter(|(_, host)| names.contains(host) || names.contains(&parent_wildcard(host)))
-        .collect();
-    names.extend(extras.into_iter().map(|(extra, _)| extra));
+
+    let extra_hosts = ingress.extra_hosts.covered_by(translation, &names)?;
+    names.extend(extra_hosts.into_iter().map(str::to_owned));
+    split_by_client_ca(translation, ingress.metadata, names)
+}
+
+/// Returns one entry for each name with a client CA, and one for all others.
+fn split_by_client_ca(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    names: Vec<String>,
+) -> Result<Vec<CrtListEntry>> {
+    let hosts = NamespaceHosts::for_namespace(&metadata.namespace);
     let mut entries = Vec::new();
     let mut plain = Vec::new();
     for name in distinct(names) {
         match hosts.facts(translation, &name)?.client_ca().map(str::to_owned) {
             None => plain.push(name),
             ca => entries.push(CrtListEntry {
-                sni: with_exclusions(translation, &metadata, vec![name])?,
+                sni: with_exclusions(translation, metadata, vec![name])?,
                 ca,
             }),
         }
     }
+
     if !plain.is_empty() || entries.is_empty() {
         entries.push(CrtListEntry {
-            sni: with_exclusions(translation, &metadata, plain)?,
+            sni: with_exclusions(translation, metadata, plain)?,
             ca: None,
         });
     }
@@ -134,11 +132,11 @@ pub(crate) fn entries(
 fn remove_foreign_names(
     translation: &mut Translation,
     namespace: &str,
-    listed: &[&str],
+    tls: &TlsIndex<'_>,
     names: &mut Vec<String>,
 ) -> Result<()> {
     for name in std::mem::take(names) {
-        if listed.contains(&name.as_str()) || owners::may_certify(translation, namespace, &name)? {
+        if tls.lists(&name) || owners::may_certify(translation, namespace, &name)? {
             names.push(name);
         } else {
             let message = format!("the certificate is not used for {name}, which belongs to another namespace");
@@ -163,11 +161,11 @@ pub(super) fn default_covers(translation: &mut Translation, host: &str) -> Resul
 }
 
 fn read_default(translation: &mut Translation) -> Result<Option<Certificate>> {
-    let setting = translation.value(Query::setting("default_certificate"));
-    let Some((namespace, name)) = default_secret(&setting).filter(|secret| exists(translation, *secret)) else {
+    let setting = DEFAULT_CERTIFICATE.get(translation)?;
+    let Some([namespace, name]) = setting.secret() else {
         return Ok(None);
     };
-    translation.get(Query::certificate("the default certificate", namespace, name))
+    declare_certificate(translation, "the default certificate", namespace, name)
 }
 
 /// Removes the names that this certificate does not cover but the default certificate does, so that they get the
@@ -178,14 +176,19 @@ fn leave_to_default(
     subjects: &[String],
     names: &mut Vec<String>,
 ) -> Result<()> {
+    let subjects: BTreeSet<_> = subjects.iter().collect();
     // A wildcard is kept, because the certificate may list the hosts below it individually.
-    let is_foreign = |name: &String| !name.starts_with('*') && !is_valid_for(subjects, name);
+    let is_foreign = |name: &String| {
+        !name.starts_with('*') && !subjects.contains(name) && !subjects.contains(&parent_wildcard(name))
+    };
     if !names.iter().any(is_foreign) {
         return Ok(());
     }
     let Some(default) = read_default(translation)? else {
         return Ok(());
     };
+
+    translation.spend_comparisons(names.len(), default.names.len())?;
     for name in std::mem::take(names) {
         let is_left = is_foreign(&name) && is_valid_for(&default.names, &name);
         if !is_left || hosts.facts(translation, &name)?.client_ca().is_some() {
@@ -196,69 +199,56 @@ fn leave_to_default(
 }
 
 fn is_valid_for(subjects: &[String], host: &str) -> bool {
-    subjects
-        .iter()
-        .any(|name| name == host || *name == parent_wildcard(host))
+    let wildcard = parent_wildcard(host);
+    subjects.iter().any(|name| name == host || *name == wildcard)
 }
 
-/// Returns the namespace and the name in the setting `default_certificate`.
-fn default_secret(setting: &Value) -> Option<(&str, &str)> {
-    setting["namespace"]
-        .as_str()
-        .zip(setting["name"].as_str().filter(|name| !name.is_empty()))
-}
+/// Requests the index that [`borrow`] needs for an Ingress with a client CA.
+pub(super) fn request_borrowing(translation: &mut Translation, namespace: &str, spec: &Spec) -> Result<()> {
+    let tls = TlsIndex::new(translation, spec)?;
 
-fn exists(translation: &mut Translation, (namespace, name): (&str, &str)) -> bool {
-    !translation
-        .value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]))
-        .is_null()
+    // A wildcard loses its entry if another namespace has the certificate for it.
+    if spec
+        .hosts()
+        .any(|host| host.starts_with('*') || !tls.has_secret_for(host))
+    {
+        NeighbourIndex::Secrets.request(translation, namespace);
+    }
+    Ok(())
 }
 
 /// Finds the certificates for hosts with a client CA: that of another Ingress of the namespace, or the default one.
 pub(super) fn borrow(
     translation: &mut Translation,
     namespace: &str,
-    spec: &Spec,
+    tls: &TlsIndex<'_>,
     hosts: &[String],
 ) -> Result<Vec<BorrowedCertificate>> {
-    translation.spend_comparisons(hosts.len(), spec.count_certificate_hosts())?;
     let mut borrowed = Vec::new();
-    let lacking: Vec<_> = hosts.iter().filter(|host| secret_for(spec, host).is_none()).collect();
-    if lacking.is_empty() {
-        return Ok(borrowed);
-    }
-    let others: Vec<Value> = translation.get(Query::objects("ingresses", &[namespace]).field(&["spec"]))?;
-    let others: Vec<_> = others.iter().filter_map(Spec::parse).collect();
-    translation.spend_comparisons(lacking.len(), others.iter().map(Spec::count_certificate_hosts).sum())?;
-    let default = translation.value(Query::setting("default_certificate"));
-    let default = default_secret(&default);
-    for host in lacking {
-        let source = others
-            .iter()
-            .find_map(|other| secret_for(other, host))
-            .map(|name| (namespace, name))
-            .or(default);
-        if let Some((namespace, name)) = source.filter(|secret| exists(translation, *secret)) {
-            borrowed.push(BorrowedCertificate(host.clone(), pair(namespace, name)));
-        } else {
-            let message =
-                format!("host {host} cannot request client certificates, because it has no server certificate");
-            let hint = "add the host to spec.tls, or set default_certificate; until then clients without a certificate \
-                are rejected";
-            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+    for host in hosts.iter().filter(|host| !tls.has_secret_for(host)) {
+        if let Some(secret) = secret_to_borrow(translation, namespace, host)? {
+            borrowed.push(BorrowedCertificate(host.clone(), secret));
+            continue;
         }
+
+        let message = format!("host {host} cannot request client certificates, because it has no server certificate");
+        let hint = "add the host to spec.tls, or set default_certificate; until then clients without a certificate \
+            are rejected";
+        translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
     }
     Ok(borrowed)
 }
 
-fn secret_for<'a>(spec: &'a Spec, host: &str) -> Option<&'a str> {
-    let wildcard = parent_wildcard(host);
-    let covering = spec
-        .certificates()
-        .filter(|(_, names)| names.contains(&host) || names.contains(&&*wildcard));
-    covering
-        .filter_map(|(tls, _)| tls.secret_name.as_str())
-        .find(|name| !name.is_empty())
+/// Returns the namespace and the name of the Secret for a host, if it exists.
+fn secret_to_borrow(translation: &mut Translation, namespace: &str, host: &str) -> Result<Option<[String; 2]>> {
+    let listed = neighbours::secret_for(translation, namespace, host)?;
+    let default = DEFAULT_CERTIFICATE.get(translation)?;
+    let Some(key) = listed.as_deref().map(|name| [namespace, name]).or(default.secret()) else {
+        return Ok(None);
+    };
+
+    let exists = translation.exists(Resource::Secrets, &key)?;
+    Ok(exists.then(|| key.map(str::to_owned)))
 }
 
 /// Excludes the older hosts of other namespaces that have a client CA. HAProxy prefers a wildcard's ECDSA certificate
@@ -277,4 +267,33 @@ fn with_exclusions(translation: &mut Translation, metadata: &Metadata, names: Ve
         );
     }
     Ok(filters)
+}
+
+// === impl CertificateHosts ===
+
+impl<'a> CertificateHosts<'a> {
+    /// `extra_hosts` has the aliases and redirecting names, each with the host whose certificate it needs.
+    pub(crate) fn new(
+        translation: &mut Translation,
+        metadata: &'a Metadata,
+        spec: &'a Spec,
+        extra_hosts: &'a BTreeMap<String, String>,
+    ) -> Result<Self> {
+        Ok(Self {
+            tls: TlsIndex::new(translation, spec)?,
+            rule_hosts: DependentNames::new(spec.named_hosts().map(|host| (host, host))),
+            ..Self::without_rules(metadata, extra_hosts)
+        })
+    }
+
+    /// Returns the hosts for a borrowed certificate, which serves no other rule.
+    pub(crate) fn without_rules(metadata: &'a Metadata, extra_hosts: &'a BTreeMap<String, String>) -> Self {
+        let extra_hosts = extra_hosts.iter().map(|(name, host)| (name.as_str(), host.as_str()));
+        Self {
+            metadata,
+            tls: TlsIndex::default(),
+            rule_hosts: DependentNames::default(),
+            extra_hosts: DependentNames::new(extra_hosts),
+        }
+    }
 }

@@ -3,28 +3,32 @@
 //! It reads the Ingress piece by piece. If a piece fails too, the namespace's routes for its hosts are closed.
 
 use route_model::text;
-use serde_json::Value;
 
 use super::{
-    Rule, Spec,
+    Spec,
     facts::NamespaceHosts,
     guards::{CloseCondition, IngressPathCloser, closed_routes, has_restriction},
     owners,
+    spec::{Rule, TextField},
     summary::SUMMARIES,
 };
 use crate::{
     closing::{ClosedRequests, close_route},
     options::OptionMap,
     policies::ingress::has_policies,
-    translation::{Query, Result, Translation, to_text},
+    translation::{
+        Result, Translation,
+        settings::{DEFAULT_ANNOTATIONS, NORMALIZE_PATHS},
+    },
 };
 
 const ANNOTATIONS: [&str; 2] = ["metadata", "annotations"];
 
 pub(crate) fn close(translation: &mut Translation) -> Result<()> {
-    let namespace: String = translation.get(Query::item(&["metadata", "namespace"]))?;
-    let name: String = translation.get(Query::item(&["metadata", "name"]))?;
-    let is_guarded: Option<bool> = SUMMARIES.first_field(translation, (&namespace, &name), "guarded")?;
+    let namespace: String = translation.item_field(&["metadata", "namespace"])?.unwrap_or_default();
+    let name: String = translation.item_field(&["metadata", "name"])?.unwrap_or_default();
+    let summary = SUMMARIES.first_shared(translation, (&namespace, &name))?;
+    let is_guarded = summary.map(|summary| summary.guarded);
     if is_guarded == Some(false) {
         return Ok(());
     }
@@ -37,8 +41,8 @@ pub(crate) fn close(translation: &mut Translation) -> Result<()> {
         Ok(())
     })?;
 
-    let annotations: OptionMap = translation.get(Query::item(&ANNOTATIONS))?;
-    let defaults = translation.default_annotations();
+    let annotations: OptionMap = translation.item_field(&ANNOTATIONS)?.unwrap_or_default();
+    let defaults = DEFAULT_ANNOTATIONS.get(translation)?;
     if is_guarded.is_none()
         && !has_policies(translation, &namespace, &name, &annotations)
         && !has_restriction(&annotations, &defaults)
@@ -52,15 +56,13 @@ pub(crate) fn close(translation: &mut Translation) -> Result<()> {
 
 /// Returns the host of each rule. An Ingress without rules has the empty one.
 fn rule_hosts(translation: &mut Translation) -> Result<Vec<String>> {
-    let hosts: Vec<Value> = translation.get(Query::item_list(&["spec", "rules"], "host"))?;
+    let hosts: Vec<Option<TextField>> = translation.item_fields(&["spec", "rules"], "host")?;
     if hosts.is_empty() {
         return Ok(vec![String::new()]);
     }
 
-    Ok(hosts
-        .iter()
-        .map(|host| if host.is_null() { String::new() } else { to_text(host) })
-        .collect())
+    let written = hosts.iter().map(|host| host.as_ref().map_or("", TextField::written));
+    Ok(written.map(str::to_owned).collect())
 }
 
 fn close_host(translation: &mut Translation, namespace: &str, host: &str) {
@@ -76,7 +78,7 @@ fn close_paths(
     annotations: &OptionMap,
     default_annotations: &OptionMap,
 ) -> Result<()> {
-    let mut rules: Vec<Rule> = translation.get(Query::item(&["spec", "rules"]))?;
+    let mut rules: Vec<Rule> = translation.item_field(&["spec", "rules"])?.unwrap_or_default();
     if rules.is_empty() {
         rules.push(Rule::default());
     }
@@ -93,11 +95,10 @@ fn close_paths(
         return Ok(());
     }
 
-    let default_backend = translation.value(Query::item(&["spec", "defaultBackend"]));
     let spec = &Spec {
-        rules: Some(rules),
-        default_backend,
-        tls: None,
+        rules,
+        default_backend: translation.item_field(&["spec", "defaultBackend"])?,
+        ..Spec::default()
     };
     let closer = IngressPathCloser {
         route: &format!("{namespace}/{name}"),
@@ -105,15 +106,14 @@ fn close_paths(
         hosts: &NamespaceHosts::for_namespace(namespace),
         annotations,
         default_annotations,
-        has_facts: translation.count_vocabularies()? > 0,
-        normalize_paths: translation.setting("normalize_paths")?,
+        normalize_paths: NORMALIZE_PATHS.value(translation)?,
     };
     closer.close(translation, CloseCondition::Now)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::translation::testing::{Translated, record};
@@ -121,10 +121,9 @@ mod tests {
     fn close_with(fields: &Value) -> Translated {
         let paths = json!([{ "path": "/admin", "pathType": "Exact" }]);
         let mut world = json!({
-            "item  metadata namespace": "shop",
-            "item  metadata name": "web",
-            "item-list  spec rules host": ["a.test"],
-            "item  spec rules": [{ "host": "a.test", "http": { "paths": paths } }],
+            "item metadata namespace": "shop",
+            "item metadata name": "web",
+            "item spec rules": [{ "host": "a.test", "http": { "paths": paths } }],
         });
         for (lookup, result) in fields.as_object().into_iter().flatten() {
             world[lookup] = result.clone();
@@ -136,17 +135,14 @@ mod tests {
     fn only_an_ingress_that_may_be_protected_is_closed() {
         for (fields, is_closed) in [
             (json!({}), false),
-            (json!({ "first ingress-options shop web guarded": true }), true),
+            (json!({ "first ingress-options shop web": { "guarded": true } }), true),
+            (json!({ "item metadata annotations": { "haptic.rs/hsts": "1" } }), false),
             (
-                json!({ "item  metadata annotations": { "haptic.rs/hsts": "1" } }),
-                false,
-            ),
-            (
-                json!({ "item  metadata annotations": { "haptic.rs/allow-list": "::1" } }),
+                json!({ "item metadata annotations": { "haptic.rs/allow-list": "::1" } }),
                 true,
             ),
             (
-                json!({ "item  metadata annotations": { "haptic.rs/route-policy": "a" } }),
+                json!({ "item metadata annotations": { "haptic.rs/route-policy": "a" } }),
                 true,
             ),
             (
@@ -159,7 +155,10 @@ mod tests {
             ),
         ] {
             let expected = if is_closed {
-                &["path-exact.map a.test/admin haptic-closed"][..]
+                &[
+                    "decoded-hosts.map a.test true",
+                    "path-exact.map a.test/admin haptic-closed|shop/web",
+                ][..]
             } else {
                 &[]
             };
@@ -169,7 +168,9 @@ mod tests {
 
     #[test]
     fn unreadable_paths_close_the_hosts_within_the_namespace() {
-        let closed = close_with(&json!({ "first ingress-options shop web guarded": true, "item  spec rules": [1] }));
+        let closed = close_with(
+            &json!({ "first ingress-options shop web": { "guarded": true }, "item spec rules": [{ "host": "a.test", "http": 1 }] }),
+        );
 
         assert_eq!(closed.reasons(), ["RouteClosed", "InvalidValue"]);
         assert_eq!(closed.fallback_entries()[0], "closed-paths.map shop|a.test/ true");
@@ -178,7 +179,7 @@ mod tests {
     #[test]
     fn an_untrusted_tenant_claims_no_path_of_a_foreign_host() {
         let closed = close_with(&json!({
-            "first ingress-options shop web guarded": true,
+            "first ingress-options shop web": { "guarded": true },
             "first ingress-host-owners a.test": { "namespace": "other" },
         }));
 

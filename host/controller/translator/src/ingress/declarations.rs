@@ -1,11 +1,9 @@
 //! Declares the backends, map entries and certificates of one Ingress. An error costs only its part.
 
 mod admission;
-mod outline;
+pub(crate) mod outline;
 mod routes;
 mod tls;
-
-use serde_json::json;
 
 use self::{
     admission::{AllowedFeatures, AppliedAnnotations, IngressAnnotations, check_printable},
@@ -19,34 +17,28 @@ use super::{
     plan,
 };
 use crate::{
-    annotations::{enclosing, unenforced::has_known_prefix},
+    annotations::{self, enclosing, unenforced::has_known_prefix},
     backends::rules::BackendRules,
-    entries::Encoder,
     isolation::Isolation,
-    listed,
     options::OptionMap,
     policies::ingress::{AppliedPolicies, Reporting},
-    translation::{Result, Translation},
+    translation::{
+        Result, Translation,
+        settings::{DEFAULT_ANNOTATIONS, NORMALIZE_PATHS, TLS_PASSTHROUGH},
+    },
 };
 
-pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result<()> {
-    let Ingress {
-        metadata,
-        spec: mut given_spec,
-    } = ingress;
+pub(crate) fn declare(translation: &mut Translation, Ingress { metadata, spec }: Ingress) -> Result<()> {
     let isolation = Isolation::read(translation)?;
-    let mut spec = Spec::read(&given_spec)?;
+    let mut spec = Spec::read(spec)?;
     let mut foreign = ForeignNames::default();
     if isolation != Isolation::Off {
         foreign = ForeignNames::read(translation, &metadata, &spec)?;
-        if let Some(own) = owners::foreign::remove(translation, &foreign, &given_spec, &spec, isolation)? {
-            spec = Spec::read(&own)?;
-            given_spec = own;
-        }
+        owners::foreign::remove(translation, &foreign, &mut spec, isolation)?;
     }
     let spec = &spec;
 
-    let enclosing_keys = enclosing::read_for_ingress(translation, &metadata, &given_spec)?;
+    let enclosing_keys = enclosing::read_for_ingress(translation, &metadata, spec)?;
     let own_annotations: OptionMap = metadata
         .annotations()
         .map(|(key, value)| (key.clone(), value.clone()))
@@ -55,38 +47,33 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     let has_annotations = !own_annotations.is_empty() || metadata.label_keys().any(has_known_prefix);
     let policies = AppliedPolicies::read(translation, metadata, own_annotations, Reporting::Findings)?;
 
-    let has_facts = translation.count_vocabularies()? > 0;
-    let hosts = &if has_facts {
-        NamespaceHosts::read(translation, &metadata.namespace, spec)?
-    } else {
-        NamespaceHosts::for_namespace(&metadata.namespace)
-    };
+    let hosts = &NamespaceHosts::read(translation, &metadata.namespace, spec)?;
+    let default_annotations = DEFAULT_ANNOTATIONS.get(translation)?;
     let closer = IngressPathCloser {
-        route: &format!("{}/{}", metadata.namespace, metadata.name),
+        route: &metadata.id(),
         spec,
         hosts,
         annotations: &policies.annotations,
-        default_annotations: &translation.default_annotations(),
-        has_facts,
-        normalize_paths: translation.setting("normalize_paths")?,
+        default_annotations: &default_annotations,
+        normalize_paths: NORMALIZE_PATHS.value(translation)?,
     };
 
     let allowed = AllowedFeatures {
-        passthrough: translation.setting("tls_passthrough")?,
+        passthrough: TLS_PASSTHROUGH.value(translation)?,
         directives: isolation != Isolation::Strict,
     };
     let has_options = has_annotations
         || !enclosing_keys.is_empty()
         || policies.exist
         || hosts.has_facts()
-        || translation.has_options_for_all()?;
+        || annotations::has_options_for_all(translation)?;
     let mut applied = AppliedAnnotations::default();
     if has_options {
         let annotations = IngressAnnotations::read(translation, metadata, &closer, &policies)?;
         applied = annotations.apply(translation, &metadata.labels, &enclosing_keys, &closer, allowed)?;
     }
 
-    let needs_outline: bool = translation.setting("_ingress_outlines")?;
+    let needs_outline = outline::IS_REQUESTED.value(translation)?;
     let own_options = needs_outline.then(|| applied.context.as_mut().map_or_default(plan::PlanContext::keep_options));
     let may_serve_unknown_hosts = has_options
         && isolation != Isolation::Strict
@@ -106,14 +93,19 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
     if applied.is_closed && plan.annotated.is_none() {
         closer.close(translation, CloseCondition::Now)?;
         translation.warn(&closed_routes());
+
+        // The paths declare some of the closer's entries again, which conflict unless their values are equal.
+        for path in &mut plan.paths {
+            closer.route.clone_into(&mut path.route.name);
+        }
     }
 
     translation.spend_names(spec.count_certificate_hosts())?;
     translation.spend_copies(plan.paths.len(), &applied.backend)?;
-    let certificates = tls::certificates(&closer, &applied, plan.annotated.as_ref());
+    let certificates = tls::certificates(&metadata.namespace, spec, &applied, plan.annotated.as_ref());
     if let Some(own_options) = own_options {
         let outline = outline::build(translation, &plan, &applied, &own_options, &certificates)?;
-        translation.include("_ingress-outline", json!({ "outline": outline }))?;
+        translation.report(outline);
     }
 
     let extra_hosts = plan
@@ -122,10 +114,7 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
         .map(|annotated| std::mem::take(&mut annotated.extra_hosts));
     let extra_hosts = extra_hosts.unwrap_or_default();
 
-    let mut routes = RouteBuilder::new(metadata, &applied, Encoder::for_ingress(closer.normalize_paths));
-    if listed::is_requested(translation)? {
-        routes.listed_options = Some(listed::basic_options(closer.annotations));
-    }
+    let mut routes = RouteBuilder::new(translation, metadata, &applied)?;
     routes.add_plan(translation, plan)?;
     if let Some(backend) = &applied.passthrough {
         tls::report_unused(translation, spec, closer.annotations);
@@ -146,8 +135,5 @@ pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result
         &BackendRules::for_backend(&applied.backend, applied.haproxy),
     )?;
     routes.declare(translation)?;
-    for certificate in &certificates {
-        certificate.declare(translation, &given_spec, &extra_hosts, &applied)?;
-    }
-    Ok(())
+    tls::declare(translation, metadata, spec, &certificates, &extra_hosts, &applied)
 }

@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Spec,
-    canary::CanaryPath,
-    certificates::{CA_HOSTS, CaHost},
+    certificates::{self, CA_HOSTS, CaHost},
     owners::OWNERS,
     parent_wildcard,
     references::References,
@@ -25,7 +24,7 @@ const HOST_FACTS: Collection<(String, String), HostFact> = Collection::new("ingr
 const HOST_NAMES: Collection<(String, String, String), bool> = Collection::new("ingress-host-names");
 
 /// A setting of one Ingress that concerns all Ingresses of its namespace with the same host.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum HostFact {
     /// Another name of the host.
@@ -34,7 +33,8 @@ pub(super) enum HostFact {
     Ca(String),
     /// The options with which all its paths require client certificates. They have no CA if one of them is invalid.
     Requirement(Box<Options>),
-    Canary(Box<CanaryPath>),
+    /// One of its paths has a canary.
+    Canary,
 }
 
 /// The facts about one host, the oldest first.
@@ -72,12 +72,15 @@ pub(super) fn publish(
             HostFact::Alias(alias.clone()).emit(translation, namespace, first);
         }
     }
+
     let Some(secret) = options.client_ca() else {
         return Ok(());
     };
     if !(References { namespace }).has_client_ca(translation, secret)? {
         return Ok(());
     }
+
+    certificates::request_borrowing(translation, namespace, spec)?;
     for host in hosts.iter().chain(aliases) {
         HostFact::Ca(secret.to_owned()).emit(translation, namespace, host);
         if text::is_lower_word(host, 1..=253, ".-") && !host.starts_with(['.', '-']) {
@@ -170,11 +173,8 @@ impl HostFacts {
         })
     }
 
-    pub(super) fn canary(&self, path: &str) -> Option<&CanaryPath> {
-        self.0.iter().find_map(|fact| match fact {
-            HostFact::Canary(canary_path) if canary_path.path == path => Some(&**canary_path),
-            _ => None,
-        })
+    pub(super) fn has_canary(&self) -> bool {
+        self.0.contains(&HostFact::Canary)
     }
 }
 
@@ -226,7 +226,7 @@ impl<'a> NamespaceHosts<'a> {
 
     /// Returns whether no rule of the namespace has the name, and no other namespace owns it.
     pub(super) fn is_available(&self, translation: &mut Translation, host: &str) -> Result<bool> {
-        let owner = OWNERS.first(translation, (host,))?;
+        let owner = OWNERS.first_shared(translation, (host,))?;
         Ok(!self.is_named(translation, host, "rule")? && owner.is_none_or(|owner| owner.admits(self.namespace)))
     }
 

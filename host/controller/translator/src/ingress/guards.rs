@@ -4,7 +4,7 @@
 use crate::translation::{Finding, Reason, Result, Translation};
 use route_model::{Match, PathType, text};
 
-use super::{Path, Spec, facts::NamespaceHosts};
+use super::{Path, Spec, facts::NamespaceHosts, spec::PathKind};
 use crate::closing::{ClosedRequests, close_route, guard_all_spellings};
 use crate::{annotations::restricting::suggests_restriction, options::OptionMap};
 
@@ -19,8 +19,6 @@ pub(super) struct IngressPathCloser<'a> {
     pub(super) hosts: &'a NamespaceHosts<'a>,
     pub(super) annotations: &'a OptionMap,
     pub(super) default_annotations: &'a OptionMap,
-    /// Whether the library `annotations` is loaded.
-    pub(super) has_facts: bool,
     pub(super) normalize_paths: bool,
 }
 
@@ -28,8 +26,6 @@ pub(super) struct IngressPathCloser<'a> {
 pub(super) enum CloseCondition {
     Now,
     Failed,
-    /// The unit fails, and the name of an annotation suggests a restriction.
-    FailedAndRestricted,
 }
 
 /// Returns whether the name or the text of an annotation or of a default suggests that it restricts access.
@@ -45,99 +41,100 @@ pub(super) fn closed_routes() -> Finding {
     Finding::warning(Reason::RouteClosed, message, "fix the other findings of this Ingress")
 }
 
-impl IngressPathCloser<'_> {
+impl<'a> IngressPathCloser<'a> {
     pub(super) fn close(&self, translation: &mut Translation, when: CloseCondition) -> Result<()> {
-        if when == CloseCondition::FailedAndRestricted && !has_restriction(self.annotations, self.default_annotations) {
-            return Ok(());
-        }
-        let Self {
-            spec, hosts, has_facts, ..
-        } = *self;
-        let mut rules: Vec<_> = spec.rules().map(|rule| (rule.host().to_owned(), Some(rule))).collect();
-        if rules.is_empty() && spec.has_default_backend() {
-            rules.push((String::new(), None));
-        }
-        for rule in spec.rules().filter(|_| has_facts) {
-            rules.extend(
-                hosts
-                    .facts(translation, rule.host())?
-                    .aliases()
-                    .into_iter()
-                    .map(|alias| (alias, Some(rule))),
-            );
-        }
-        rules.retain(|(host, _)| {
-            host.len() <= 253 && text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-")
-        });
-        let mut keys = self.annotations.keys().chain(self.default_annotations.keys());
-        let has_patterns = keys.any(|key| {
-            ["use-regex", "rewrite-target", "path-type"]
-                .iter()
-                .any(|end| key.ends_with(end))
-        });
-        let declare = |translation: &mut Translation| {
-            let mut budget = 0..MAX_PATHS;
-            for (host, rule) in &rules {
-                if has_facts {
-                    guard_all_spellings(translation, host);
-                }
-                for path in rule.iter().flat_map(|rule| rule.paths()) {
-                    if budget.next().is_none() {
-                        close_route(translation, hosts.namespace, ClosedRequests::Prefix { host, path: "/" });
-                        break;
-                    }
-                    self.close_path(translation, host, path, has_patterns);
-                }
-                if spec.has_default_backend() {
-                    let route = self.logged_route();
-                    close_route(
-                        translation,
-                        hosts.namespace,
-                        ClosedRequests::DefaultBackend { host, route },
-                    );
-                }
+        let names = self.paths_by_name(translation)?;
+        match when {
+            CloseCondition::Now => {
+                self.close_names(translation, &names);
+                Ok(())
             }
-            Ok(())
-        };
-        if when == CloseCondition::Now {
-            declare(translation)
-        } else {
-            translation.on_failure(declare)
+            CloseCondition::Failed => translation.on_failure(|translation| {
+                self.close_names(translation, &names);
+                Ok(())
+            }),
         }
     }
 
-    fn logged_route(&self) -> Option<&str> {
-        self.has_facts.then_some(self.route)
+    /// Returns each valid host and alias with the paths of its rule.
+    fn paths_by_name(&self, translation: &mut Translation) -> Result<Vec<(String, &'a [Path])>> {
+        let rules = &self.spec.rules;
+        let mut names: Vec<_> = rules
+            .iter()
+            .map(|rule| (rule.host().to_owned(), rule.paths()))
+            .collect();
+        if names.is_empty() && self.spec.has_default_backend() {
+            names.push((String::new(), &[]));
+        }
+
+        for rule in rules {
+            let aliases = self.hosts.facts(translation, rule.host())?.aliases();
+            names.extend(aliases.into_iter().map(|alias| (alias, rule.paths())));
+        }
+
+        names.retain(|(host, _)| {
+            host.len() <= 253 && text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-")
+        });
+        Ok(names)
+    }
+
+    fn close_names(&self, translation: &mut Translation, names: &[(String, &[Path])]) {
+        let namespace = self.hosts.namespace;
+        let has_patterns = self.may_have_patterns();
+        let mut budget = 0..MAX_PATHS;
+
+        for (host, paths) in names {
+            guard_all_spellings(translation, host);
+            for path in *paths {
+                if budget.next().is_none() {
+                    close_route(translation, namespace, ClosedRequests::Prefix { host, path: "/" });
+                    break;
+                }
+                self.close_path(translation, host, path, has_patterns);
+            }
+
+            if self.spec.has_default_backend() {
+                let route = self.route;
+                close_route(translation, namespace, ClosedRequests::DefaultBackend { host, route });
+            }
+        }
+    }
+
+    /// Returns whether the name of an annotation suggests that the paths are patterns.
+    fn may_have_patterns(&self) -> bool {
+        const ENDS: [&str; 3] = ["use-regex", "rewrite-target", "path-type"];
+
+        let mut keys = self.annotations.keys().chain(self.default_annotations.keys());
+        keys.any(|key| ENDS.iter().any(|end| key.ends_with(end)))
     }
 
     fn close_path(&self, translation: &mut Translation, host: &str, path: &Path, has_patterns: bool) {
-        let text = text::encode_path(&path.text());
+        let namespace = self.hosts.namespace;
+        let text = text::encode_path(path.text());
         let is_literal = text.len() <= 4096 && text::is_path(&text, "") && !text.contains(['$', '(', ')', '*', '+']);
-        if !is_literal || (text != "/" && (has_patterns || path.path_type == "ImplementationSpecific")) {
-            close_route(
-                translation,
-                self.hosts.namespace,
-                ClosedRequests::Prefix { host, path: &text },
-            );
+        if !is_literal || (text != "/" && (has_patterns || path.kind == PathKind::ImplementationSpecific)) {
+            close_route(translation, namespace, ClosedRequests::Prefix { host, path: &text });
         }
-        if is_literal {
-            let kind = if path.path_type == "Exact" {
-                PathType::Exact
-            } else {
-                PathType::Prefix
-            };
-            let matching = &Match {
-                kind,
-                path: text,
-                ..Match::default()
-            };
-            let requests = ClosedRequests::Path {
-                host,
-                matching,
-                normalize_paths: self.normalize_paths,
-                route: self.logged_route(),
-            };
-            close_route(translation, self.hosts.namespace, requests);
+        if !is_literal {
+            return;
         }
+
+        let kind = if path.kind == PathKind::Exact {
+            PathType::Exact
+        } else {
+            PathType::Prefix
+        };
+        let matching = &Match {
+            kind,
+            path: text,
+            ..Match::default()
+        };
+        let requests = ClosedRequests::Path {
+            host,
+            matching,
+            normalize_paths: self.normalize_paths,
+            route: self.route,
+        };
+        close_route(translation, namespace, requests);
     }
 }

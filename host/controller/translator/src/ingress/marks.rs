@@ -4,7 +4,7 @@
 //! Each mark is a key of the collection `ingress-host-marks`. An Ingress reads only the keys and the oldest value, so
 //! that its cost does not grow with the number of Ingresses on the host.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::translation::{Collection, Finding, KeyPart, Metadata, Reason, Result, Translation};
 use route_model::Block;
@@ -34,9 +34,12 @@ enum HostMark {
 
 impl KeyPart<Self> for HostMark {}
 
-/// The namespace, the host and the mark of each key for the hosts of an Ingress and their wildcards.
+/// The marks of an Ingress's hosts and of their wildcards.
 #[derive(Default)]
-pub(super) struct HostMarks(Vec<(String, String, HostMark)>);
+pub(super) struct HostMarks {
+    namespace: String,
+    by_host: BTreeMap<String, Vec<HostMark>>,
+}
 
 /// Emits the marks of an Ingress. `own` has its options without the defaults.
 pub(super) fn publish(
@@ -72,49 +75,53 @@ pub(super) fn publish(
 
 impl HostMarks {
     pub(super) fn read(translation: &mut Translation, namespace: &str, spec: &Spec) -> Result<Self> {
-        let mut keys = Vec::new();
-        for host in spec.hosts().collect::<BTreeSet<_>>() {
-            keys.extend(MARKS.keys(translation, (namespace, host))?);
-            keys.extend(MARKS.keys(translation, (namespace, parent_wildcard(host)))?);
+        let names = spec.hosts().flat_map(|host| [host.to_owned(), parent_wildcard(host)]);
+        let mut by_host = BTreeMap::new();
+        for name in names.collect::<BTreeSet<_>>() {
+            let keys = MARKS.keys(translation, (namespace, &name))?;
+            by_host.insert(name, keys.into_iter().map(|(_, _, mark)| mark).collect());
         }
-        Ok(Self(keys))
-    }
 
-    pub(super) fn count(&self) -> usize {
-        self.0.len()
+        Ok(Self {
+            namespace: namespace.to_owned(),
+            by_host,
+        })
     }
 
     pub(super) fn is_regex(&self, host: &str) -> bool {
-        self.find(host, HostMark::Regex).is_some()
+        self.has(host, HostMark::Regex)
     }
 
     pub(super) fn has_snippet(&self, host: Option<&str>) -> bool {
-        host.is_some_and(|host| self.find(host, HostMark::Server).is_some())
+        host.is_some_and(|host| self.has(host, HostMark::Server))
     }
 
     /// Returns whether an Ingress with a rule for the host or its wildcard has `spec.tls`.
     pub(super) fn has_tls(&self, host: &str) -> bool {
-        self.find(host, HostMark::Tls)
-            .or_else(|| self.find(&parent_wildcard(host), HostMark::Tls))
-            .is_some()
+        self.has(host, HostMark::Tls) || self.has(&parent_wildcard(host), HostMark::Tls)
     }
 
     /// Returns the options with the host's server snippet and `app-root`, or `None` if the host has neither.
     pub(super) fn apply(&self, translation: &mut Translation, host: &str, own: &Options) -> Result<Option<Options>> {
         let mut shared = Vec::new();
-        for key in [HostMark::Server, HostMark::AppRoot]
-            .into_iter()
-            .filter_map(|mark| self.find(host, mark))
-        {
-            shared.push(MARKS.first(translation, key)?.unwrap_or_default());
+        for mark in [HostMark::Server, HostMark::AppRoot] {
+            if self.has(host, mark) {
+                shared.push(
+                    MARKS
+                        .first(translation, (&self.namespace, host, mark))?
+                        .unwrap_or_default(),
+                );
+            }
         }
         if shared.iter().all(Options::is_empty) {
             return Ok(None);
         }
+
         let mut options = own.clone();
         for mark_options in shared {
             options.overlay(mark_options);
         }
+
         if own.app_root.is_some() && own.app_root != options.app_root {
             let message = format!("app-root has no effect on host {host}, because another Ingress sets it");
             translation.warn(&Finding::warning(
@@ -128,6 +135,7 @@ impl HostMarks {
             let hint = "fix the findings of the oldest Ingress with a server snippet for this host";
             translation.warn(&Finding::warning(Reason::UntranslatedSnippet, message, hint));
         }
+
         if let Some(block) = options.server_block.take() {
             options.server_block = combine(translation, host, block, own.server_block.clone().unwrap_or_default());
             options.server_block_closes = options
@@ -137,8 +145,8 @@ impl HostMarks {
         Ok(Some(options))
     }
 
-    fn find(&self, host: &str, mark: HostMark) -> Option<&(String, String, HostMark)> {
-        self.0.iter().find(|key| key.1 == host && key.2 == mark)
+    fn has(&self, host: &str, mark: HostMark) -> bool {
+        self.by_host.get(host).is_some_and(|marks| marks.contains(&mark))
     }
 }
 

@@ -21,7 +21,7 @@ use super::{Ingress, Spec, parent_wildcard, redirects::www_counterpart, summary:
 use crate::{
     isolation::Isolation,
     options::{Options, is_on},
-    translation::{Collection, FIX_ANNOTATION, Finding, Metadata, Query, Reason, Result, Translation, to_text},
+    translation::{Collection, FIX_ANNOTATION, Finding, Metadata, Reason, Result, Translation, to_text},
 };
 
 /// The annotation with the namespaces that may use the hosts of an Ingress too.
@@ -52,7 +52,7 @@ const CERTIFICATE_PREFIX: &str = "tls:";
 const MAX_SHARES: usize = 256;
 
 /// The claim of an object to a name.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Claim {
     namespace: String,
@@ -87,7 +87,7 @@ enum ClaimKind {
 }
 
 /// The namespaces that use a name.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct HostOwner {
     owners: BTreeSet<String>,
@@ -106,7 +106,7 @@ pub(crate) struct HostOwner {
 }
 
 /// Why other namespaces cannot use a name.
-#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum HostState {
     #[default]
@@ -120,11 +120,14 @@ enum HostState {
 
 pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: Ingress) -> Result<()> {
     // The Ingress's own unit reports the error.
-    let Ok(spec) = Spec::read(&spec) else {
+    let Ok(spec) = Spec::read(spec) else {
         return Ok(());
     };
     let key = (&metadata.namespace, &metadata.name);
-    let options: Options = SUMMARIES.first_field(translation, key, "options")?.unwrap_or_default();
+    let summary = SUMMARIES.first_shared(translation, key)?;
+    let options = summary.as_ref().and_then(|summary| summary.options.as_ref());
+    let no_options = Options::default();
+    let options = options.unwrap_or(&no_options);
     let isolation = Isolation::read(translation)?;
     translation.spend_names(spec.count_certificate_hosts())?;
 
@@ -139,7 +142,9 @@ pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: I
             GRANTED_HOSTS.emit(translation, key, &granted);
         }
     }
-    if let Some(accepted) = translation.get::<Option<BTreeSet<String>>>(Query::remains())? {
+
+    if let Some(accepted) = translation.host.remaining_hosts()? {
+        let accepted = BTreeSet::from_iter(accepted);
         for (name, claim) in &mut claims {
             claim.is_rejected = !accepted.contains(name) && !name.starts_with(CERTIFICATE_PREFIX);
         }
@@ -171,7 +176,7 @@ fn granted_hosts(translation: &mut Translation, namespace: &str, spec: &Spec) ->
     let mut granted = BTreeSet::new();
     for (host, paths) in paths {
         // No declaration can grant the root, which most Ingresses have.
-        if paths.iter().any(|path| path == "/") {
+        if paths.contains(&"/") {
             continue;
         }
         let declaration = HostDeclaration::read(translation, host)?;
@@ -182,7 +187,7 @@ fn granted_hosts(translation: &mut Translation, namespace: &str, spec: &Spec) ->
     Ok(granted)
 }
 
-fn list_claims(plain: &Claim, spec: &Spec, options: Options, isolation: Isolation) -> BTreeMap<String, Claim> {
+fn list_claims(plain: &Claim, spec: &Spec, options: &Options, isolation: Isolation) -> BTreeMap<String, Claim> {
     let with_kind = |kind| Claim { kind, ..plain.clone() };
     let hosts = spec.served_hosts();
     let mut claims = BTreeMap::new();
@@ -190,10 +195,10 @@ fn list_claims(plain: &Claim, spec: &Spec, options: Options, isolation: Isolatio
         claims.insert(String::new(), with_kind(ClaimKind::Fallback));
     }
 
-    for alias in options.host_aliases.unwrap_or_default() {
-        claims.insert(alias, plain.clone());
+    for alias in options.host_aliases.iter().flatten() {
+        claims.insert(alias.clone(), plain.clone());
     }
-    let serves_whole_hosts = !spec.default_backend.is_null() || is_on(options.like_nginx);
+    let serves_whole_hosts = spec.default_backend.is_some() || is_on(options.like_nginx);
     for host in &hosts {
         let kind = if serves_whole_hosts {
             ClaimKind::Whole
@@ -203,7 +208,7 @@ fn list_claims(plain: &Claim, spec: &Spec, options: Options, isolation: Isolatio
         claims.insert(host.clone(), with_kind(kind));
     }
 
-    let mut redirected = options.redirect_from.unwrap_or_default();
+    let mut redirected = options.redirect_from.clone().unwrap_or_default();
     if is_on(options.www_redirect) {
         redirected.extend(
             hosts
@@ -257,8 +262,8 @@ pub(crate) fn is_granted(translation: &mut Translation, namespace: &str, host: &
 
 /// Returns whether a namespace may use a host that it has not claimed.
 pub(super) fn may_use(translation: &mut Translation, namespace: &str, host: &str) -> Result<bool> {
-    let owner = match OWNERS.first(translation, (host,))? {
-        None if !host.is_empty() => OWNERS.first(translation, (parent_wildcard(host),))?,
+    let owner = match OWNERS.first_shared(translation, (host,))? {
+        None if !host.is_empty() => OWNERS.first_shared(translation, (parent_wildcard(host),))?,
         owner => owner,
     };
     Ok(owner.is_none_or(|owner| owner.admits(namespace)))
@@ -266,7 +271,7 @@ pub(super) fn may_use(translation: &mut Translation, namespace: &str, host: &str
 
 /// Returns whether the default backend of a namespace may get the requests for unknown hosts.
 pub(super) fn may_serve_unknown_hosts(translation: &mut Translation, namespace: &str) -> Result<bool> {
-    let Some(owner) = OWNERS.first(translation, ("",))? else {
+    let Some(owner) = OWNERS.first_shared(translation, ("",))? else {
         return Ok(true);
     };
 
@@ -282,7 +287,7 @@ pub(super) fn may_serve_unknown_hosts(translation: &mut Translation, namespace: 
 /// Returns whether a namespace may present a certificate for a name that it has not claimed.
 pub(super) fn may_certify(translation: &mut Translation, namespace: &str, name: &str) -> Result<bool> {
     let claimed = certificate_name(name, Isolation::read(translation)?);
-    let owner = OWNERS.first(translation, (claimed,))?;
+    let owner = OWNERS.first_shared(translation, (claimed,))?;
     Ok(owner.is_none_or(|owner| owner.admits(namespace)) && may_use(translation, namespace, name)?)
 }
 
@@ -290,7 +295,7 @@ pub(super) fn may_certify(translation: &mut Translation, namespace: &str, name: 
 pub(super) fn has_certificate(translation: &mut Translation, namespace: &str, host: &str) -> Result<bool> {
     let wildcard = certificate_name(&parent_wildcard(host), Isolation::read(translation)?);
     for name in [host, &wildcard] {
-        let owner = OWNERS.first(translation, (name,))?;
+        let owner = OWNERS.first_shared(translation, (name,))?;
         if owner.is_some_and(|owner| owner.has_certificate && owner.admits_paths(namespace)) {
             return Ok(true);
         }

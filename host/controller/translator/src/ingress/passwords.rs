@@ -9,13 +9,13 @@ use crate::options::UserFormat;
 use serde::Serialize;
 
 /// The hashes that only crypt(3) can verify, by the namespace of their Secret.
-const HASHES: Collection<(String,), PasswordHash<'static>> = Collection::new("password-hashes");
+const HASHES: Collection<(String,), PasswordHash> = Collection::new("password-hashes");
 
 /// A user of a HAProxy userlist.
-#[derive(Serialize)]
-struct PasswordHash<'a> {
-    user: &'a str,
-    hash: &'a str,
+#[derive(Clone, PartialEq, Serialize)]
+struct PasswordHash {
+    user: String,
+    hash: String,
     cost: u64,
 }
 
@@ -66,15 +66,8 @@ pub(super) fn declare(
         );
         if cost > 0 {
             // Only crypt(3) can verify this hash. Its user name is the digest that credentials.map refers to.
-            HASHES.emit(
-                translation,
-                (namespace,),
-                &PasswordHash {
-                    user: &user,
-                    hash,
-                    cost,
-                },
-            );
+            let hash = hash.to_owned();
+            HASHES.emit(translation, (namespace,), &PasswordHash { user, hash, cost });
         }
         has_users = true;
     }

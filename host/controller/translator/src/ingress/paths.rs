@@ -4,9 +4,13 @@ use std::collections::BTreeSet;
 
 use crate::translation::{Detail, Finding, Reason};
 use route_model::{Match, PathType, pattern, text};
-use serde_json::Value;
 
-use super::{Path, Spec, marks::HostMarks, target::is_challenge};
+use super::{
+    Path, Spec,
+    marks::HostMarks,
+    spec::{IngressBackend, PathKind},
+    target::is_challenge,
+};
 use crate::options::{IgnoreCase, Options, is_on};
 
 pub(super) struct IngressPath<'a> {
@@ -15,8 +19,8 @@ pub(super) struct IngressPath<'a> {
     pub(super) host: Option<String>,
     /// The path as it is written.
     pub(super) text: String,
-    pub(super) path_type: &'a Value,
-    pub(super) backend: &'a Value,
+    pub(super) kind: PathKind,
+    pub(super) backend: &'a IngressBackend,
     pub(super) matching: Match,
     pub(super) claimed: Vec<String>,
     /// Whether any other route for the same requests wins.
@@ -33,7 +37,7 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
     let is_valid = |host: &str| host.is_empty() || text::is_host(host);
     let mut paths = Vec::new();
     let mut claims = BTreeSet::new();
-    for (index, rule) in spec.rules().enumerate() {
+    for (index, rule) in spec.rules.iter().enumerate() {
         let field = format!("spec.rules[{index}]");
         let host = rule.host();
         if !is_valid(host) {
@@ -44,14 +48,14 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
             .at(format!("{field}.host"));
             paths.push(IngressPath {
                 problem: Some(problem),
-                ..IngressPath::new(field, None, &Value::Null)
+                ..IngressPath::new(field, None, &IngressBackend::Empty)
             });
             continue;
         }
-        for (index, path) in rule.paths().enumerate() {
+        for (index, path) in rule.paths().iter().enumerate() {
             let is_spread = options.is_some_and(|options| !is_on(options.use_regex))
                 && marks.is_regex(host)
-                && !is_challenge(&path.text());
+                && !is_challenge(path.text());
             for (matching, yields) in if is_spread {
                 in_regex_mode(path)
             } else {
@@ -74,9 +78,10 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
             }
         }
     }
-    if spec.has_default_backend() {
+
+    if let Some(backend) = spec.default_backend.as_ref().filter(|_| spec.has_default_backend()) {
         let hosts = spec.served_hosts();
-        let default = |host: &str| IngressPath::root("spec.defaultBackend", host, &spec.default_backend);
+        let default = |host: &str| IngressPath::root("spec.defaultBackend", host, backend);
         paths.extend(hosts.iter().filter(|host| is_valid(host)).map(|host| default(host)));
         if options.is_some_and(serves_unknown_hosts) && !hosts.contains(&String::new()) {
             paths.push(IngressPath {
@@ -105,17 +110,17 @@ fn in_regex_mode(path: &Path) -> Vec<(Option<Match>, bool)> {
     let with = |kind, end: &str| {
         Some(Match {
             kind,
-            path: text.clone() + end,
+            path: [text, end].concat(),
             ignore_case: true,
             tests: Vec::new(),
         })
     };
-    let is_typed = path.path_type == "Exact" || path.path_type == "Prefix";
-    let looks_like_pattern = text.contains(|c| r"\^$*()[]|?{".contains(c)) && pattern::is_pcre(&text);
-    match path.path_type.as_str() {
+    let is_typed = matches!(path.kind, PathKind::Exact | PathKind::Prefix);
+    let looks_like_pattern = text.contains(|c| r"\^$*()[]|?{".contains(c)) && pattern::is_pcre(text);
+    match path.kind {
         _ if text == "/" || !text.starts_with('/') => vec![(None, false)],
         _ if !is_typed && looks_like_pattern => vec![(with(PathType::Regex, ""), false)],
-        _ if !text::is_word(&text, 1..=500, "/._~@:-") => vec![(None, false)],
+        _ if !text::is_word(text, 1..=500, "/._~@:-") => vec![(None, false)],
         _ if path.is_split_by_nginx() => {
             vec![
                 (None, false),
@@ -123,38 +128,30 @@ fn in_regex_mode(path: &Path) -> Vec<(Option<Match>, bool)> {
                 (with(PathType::Begin, "/"), true),
             ]
         }
-        Some("Exact") => vec![(None, false), (with(PathType::Begin, ""), true)],
+        PathKind::Exact => vec![(None, false), (with(PathType::Begin, ""), true)],
         _ => vec![(with(PathType::Begin, ""), false)],
     }
 }
 
 impl<'a> IngressPath<'a> {
-    fn new(field: String, host: Option<&str>, backend: &'a Value) -> Self {
-        let matching = Match::default();
-        let claimed = Vec::new();
-        let yields = false;
-        let is_root = false;
-        let problem = None;
-        let warning = None;
-        let host = host.map(str::to_owned);
-        let text = "/".to_owned();
+    fn new(field: String, host: Option<&str>, backend: &'a IngressBackend) -> Self {
         Self {
             field,
-            host,
-            text,
-            path_type: &Value::Null,
+            host: host.map(str::to_owned),
+            text: "/".to_owned(),
+            kind: PathKind::Unknown,
             backend,
-            matching,
-            claimed,
-            yields,
-            is_root,
-            problem,
-            warning,
+            matching: Match::default(),
+            claimed: Vec::new(),
+            yields: false,
+            is_root: false,
+            problem: None,
+            warning: None,
         }
     }
 
     /// Creates the catch-all path for the requests that no other path of the host matches.
-    pub(super) fn root(field: &str, host: &str, backend: &'a Value) -> Self {
+    pub(super) fn root(field: &str, host: &str, backend: &'a IngressBackend) -> Self {
         let matching = Match {
             kind: PathType::Default,
             ..Match::default()
@@ -166,29 +163,30 @@ impl<'a> IngressPath<'a> {
         }
     }
 
-    fn read(&mut self, path: &'a Path, given: Option<Match>, options: Option<&Options>) {
-        self.text = path.text();
-        self.path_type = &path.path_type;
-        let kind = if path.path_type == "Exact" {
+    fn read(&mut self, path: &Path, given: Option<Match>, options: Option<&Options>) {
+        path.text().clone_into(&mut self.text);
+        self.kind = path.kind;
+        let kind = if path.kind == PathKind::Exact {
             PathType::Exact
         } else {
             PathType::Prefix
         };
         // cert-manager's solvers had the type `ImplementationSpecific`. They need no other request, so rules can exempt them.
-        let is_solver = path.path_type != "Prefix" && is_challenge(&self.text);
+        let is_solver = path.kind != PathKind::Prefix && is_challenge(&self.text);
         let exact = is_solver.then(|| Match {
             kind: PathType::Exact,
             path: self.text.clone(),
             ..Match::default()
         });
         self.matching = exact.or(given).unwrap_or_else(|| match options {
-            Some(options) => matching(&self.text, path.path_type.as_str(), options),
+            Some(options) => matching(&self.text, path.kind, options),
             None => Match {
                 kind,
                 path: self.text.clone(),
                 ..Match::default()
             },
         });
+
         let encoded = text::encode_path(&self.matching.path);
         if self.matching.kind == PathType::Regex {
             self.problem = self.matching.validate().err().map(|error| {
@@ -213,7 +211,7 @@ impl<'a> IngressPath<'a> {
                     message,
                     "set haptic.rs/use-regex if it is one",
                 )),
-                None if path.path_type != "ImplementationSpecific" => None,
+                None if path.kind != PathKind::ImplementationSpecific => None,
                 None => Some(Finding::warning(Reason::InvalidValue, message + ", as a prefix", "")),
             };
             self.warning = warning.map(|finding| {
@@ -222,6 +220,7 @@ impl<'a> IngressPath<'a> {
                     .with_detail(Detail::LiteralPath)
             });
         }
+
         if self.problem.is_none() && options.is_some() {
             let lookup = self.matching.lookup();
             self.claimed = lookup.claims();
@@ -230,11 +229,11 @@ impl<'a> IngressPath<'a> {
     }
 }
 
-fn matching(text: &str, path_type: Option<&str>, options: &Options) -> Match {
-    let kind = match path_type {
+fn matching(text: &str, written_kind: PathKind, options: &Options) -> Match {
+    let kind = match written_kind {
         _ if is_on(options.use_regex) => PathType::Regex,
-        Some("Exact") => PathType::Exact,
-        Some("ImplementationSpecific") => options.path_type.unwrap_or(PathType::Prefix),
+        PathKind::Exact => PathType::Exact,
+        PathKind::ImplementationSpecific => options.path_type.unwrap_or(PathType::Prefix),
         _ => PathType::Prefix,
     };
     let trimmed = text

@@ -6,10 +6,10 @@ mod implicit;
 use std::collections::BTreeMap;
 
 use crate::translation::{Finding, Metadata, Result, Translation};
-use route_model::{Match, Target};
+use route_model::{Match, Route, Target};
 use serde::Serialize;
-use serde_json::Value;
 
+pub(super) use self::implicit::ImplicitRoute;
 use super::{
     ServiceRef, Spec,
     backend::BackendVariant,
@@ -18,6 +18,7 @@ use super::{
     facts::NamespaceHosts,
     marks::HostMarks,
     paths::{self, IngressPath},
+    spec::IngressBackend,
     summary::IngressSummary,
     target::TargetSettings,
 };
@@ -27,7 +28,7 @@ pub(super) struct PlanContext {
     pub(super) summary: IngressSummary,
     pub(super) is_closed: bool,
     pub(super) is_passthrough: bool,
-    /// The algorithm that the basic annotations select.
+    /// The algorithm that the plain options select.
     pub(super) balance: String,
     pub(super) settings: TargetSettings,
     pub(super) marks: HostMarks,
@@ -48,8 +49,7 @@ pub(super) struct Plan {
 pub(super) struct AnnotatedPlan {
     pub(super) targets: Vec<Target>,
     pub(super) variants: Vec<BackendVariant>,
-    /// The complete arguments of `declare_route`.
-    pub(super) routes: Vec<Value>,
+    pub(super) routes: Vec<ImplicitRoute>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
     pub(super) extra_hosts: BTreeMap<String, String>,
     pub(super) borrowed_certificates: Vec<BorrowedCertificate>,
@@ -60,7 +60,7 @@ pub(super) struct AnnotatedPlan {
 pub(super) struct PlannedPath {
     pub(super) field: String,
     pub(super) path: String,
-    pub(super) backend: Value,
+    pub(super) backend: IngressBackend,
     pub(super) route: PartialRoute,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) problem: Option<Finding>,
@@ -69,7 +69,7 @@ pub(super) struct PlannedPath {
     pub(super) target: Option<PathTarget>,
 }
 
-/// The argument of `declare_route`, without its targets.
+/// A route without its targets.
 #[derive(Clone, Serialize)]
 pub(super) struct PartialRoute {
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -109,7 +109,7 @@ pub(super) fn build(
 ) -> Result<Plan> {
     Ok(match context.filter(|context| context.has_options(hosts)) {
         Some(PlanContext { summary, .. }) if summary.is_canary() => {
-            canary::report(translation, metadata, spec, hosts, &summary)?;
+            canary::report(translation, metadata, spec, &summary)?;
             Plan {
                 paths: Vec::new(),
                 annotated: Some(AnnotatedPlan::default()),
@@ -136,6 +136,22 @@ impl PlanContext {
 
     fn has_options(&self, hosts: &NamespaceHosts<'_>) -> bool {
         !self.is_passthrough && (self.summary.options.is_some() || self.summary.closed || hosts.any_needs_policy())
+    }
+}
+
+impl PartialRoute {
+    pub(super) fn with_target(self, target: Target) -> Route {
+        Route {
+            name: self.name,
+            hosts: self.hosts,
+            listener: None,
+            matching: self.matching,
+            targets: vec![target],
+            checks: Vec::new(),
+            shared: false,
+            claimed: self.claimed,
+            yields: self.yields,
+        }
     }
 }
 

@@ -1,10 +1,7 @@
 //! Resolves the Secrets, Services and URLs that options refer to. Each step reports why it has no result.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::translation::{
-    Authority, Collection, Detail, Finding, Query, Reason, Result, Revocations, Translation, to_text,
-};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use route_model::{Destination, regex};
 use serde::{Deserialize, Serialize};
@@ -24,7 +21,19 @@ use crate::{
     destinations,
     isolation::Isolation,
     options::{CertificateMode, OptionMap, Options, UserFormat, is_on},
+    secrets::{Authority, DataObject, Revocations},
+    services::{Endpoint, EndpointSlice, ServicePort, ServiceSpec},
+    translation::{
+        Collection, Detail, Finding, Parsed, PartLabel, Reason, Resource, Result, Setting, Stop, Translation,
+        settings::{EXTERNAL_NAMES, UNENFORCED_ACCESS_CONTROL, UnenforcedAccess},
+        to_text,
+    },
 };
+
+/// The objects that other namespaces may use, as `NAMESPACE/NAME`, `NAMESPACE/*` or `*`.
+const SHARED_CONFIG_MAP_NAMES: Setting<BTreeSet<String>> = Setting::new("shared_configmaps");
+const SHARED_SECRET_NAMES: Setting<BTreeSet<String>> = Setting::new("shared_secrets");
+const SHARED_SERVICE_NAMES: Setting<BTreeSet<String>> = Setting::new("shared_services");
 
 /// The `policy` of each backend that all Ingresses share, by namespace, Service, port and the end of its name.
 pub(crate) const SHARED_SERVICES: Collection<(String, String, u64, String), Value> =
@@ -37,7 +46,7 @@ pub(crate) struct References<'a> {
 }
 
 /// The results of resolving the references in a set of options.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ResolvedReferences {
     /// Whether a restriction cannot be enforced.
@@ -54,7 +63,7 @@ pub(crate) struct ResolvedReferences {
 }
 
 /// The Services behind the references of the same names.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ReferencedServices {
     pub(crate) auth: Option<Dependency>,
@@ -98,7 +107,8 @@ impl References<'_> {
     ) -> Result<ResolvedReferences> {
         let mut resolved = self.resolve_access(translation, options, hosts)?;
         if let Some(auth) = resolved.auth.as_ref().filter(|_| is_on(options.like_nginx)) {
-            let is_operators = DEFAULT_OPTIONS.find_field(translation, (), "auth-url") == options.auth_url;
+            let defaults = DEFAULT_OPTIONS.first_shared(translation, ())?;
+            let is_operators = defaults.is_some_and(|defaults| defaults.auth_url == options.auth_url);
             url::mark_auth_endpoint(translation, if is_operators { "" } else { self.namespace }, auth, hosts);
         }
         if let Some(service) = &options.error_service {
@@ -146,8 +156,7 @@ impl References<'_> {
         options: &Options,
         hosts: &[String],
     ) -> Result<ResolvedReferences> {
-        let closes =
-            |translation: &mut Translation| translation.value(Query::setting("unenforced_access_control")) != "serve";
+        let closes = UNENFORCED_ACCESS_CONTROL.value(translation)? == UnenforcedAccess::Close;
         let mut resolved = ResolvedReferences::default();
         let secrets = [
             ("backend-ca-secret", &options.backend_ca_secret),
@@ -156,14 +165,14 @@ impl References<'_> {
         for (option, secret) in secrets {
             if let Some(secret) = secret.as_ref().filter(|secret| secret.contains('/')) {
                 resolved.is_closed |=
-                    !self.is_permitted(translation, "Secret", secret, ReferringOption(option, secret))?;
+                    !self.is_permitted(translation, Resource::Secrets, secret, ReferringOption(option, secret))?;
             }
         }
         if let Some(text) = options.backend_directives.as_ref().filter(|text| !text.is_empty()) {
-            let is_allowed = translation.value(Query::raw_text("the annotation with HAProxy directives")) == true;
+            let is_allowed = allows_directives(translation)?;
             let restricts = regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth|return|redirect|lua)\b").is_match(text);
             resolved.directives = is_allowed.then(|| text.clone());
-            resolved.is_closed |= restricts && !is_allowed && closes(translation);
+            resolved.is_closed |= restricts && !is_allowed && closes;
         }
         if let Some(secret) = &options.basic_auth_secret {
             let format = options.basic_auth_format.unwrap_or_default();
@@ -185,7 +194,7 @@ impl References<'_> {
                 resolved.auth = Some(located.destination);
             }
             resolved.is_closed |= resolved.auth.is_none();
-        } else if is_on(options.default_auth) && closes(translation) {
+        } else if is_on(options.default_auth) && closes {
             let message = "the Ingress asks for the default authentication, but there is none";
             let hint = "set an auth-url in the setting default_annotations, or remove the annotation";
             translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
@@ -204,7 +213,7 @@ impl References<'_> {
     /// Returns whether a check may read a Secret. Unlike other options, it may not use one in another namespace merely
     /// because `default_annotations` names the same Secret.
     pub(crate) fn may_read(self, translation: &mut Translation, option: &str, secret: &str) -> Result<bool> {
-        self.is_permitted(translation, "Secret", secret, ReferringOption(option, ""))
+        self.is_permitted(translation, Resource::Secrets, secret, ReferringOption(option, ""))
     }
 
     /// Returns whether an option with this value may read the ConfigMap `NAMESPACE/NAME`.
@@ -215,21 +224,26 @@ impl References<'_> {
         config_map: &str,
         value: &str,
     ) -> Result<bool> {
-        self.is_permitted(translation, "ConfigMap", config_map, ReferringOption(option, value))
+        self.is_permitted(
+            translation,
+            Resource::ConfigMaps,
+            config_map,
+            ReferringOption(option, value),
+        )
     }
 
     /// Returns whether a Secret can verify client certificates.
     pub(crate) fn has_client_ca(self, translation: &mut Translation, secret: &str) -> Result<bool> {
         if !self.is_permitted(
             translation,
-            "Secret",
+            Resource::Secrets,
             secret,
             ReferringOption("client-ca-secret", secret),
         )? {
             return Ok(false);
         }
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
-        let Some(authority): Option<Authority> = translation.get(Query::authority("secrets", namespace, name))? else {
+        let Some(authority) = read_authority(translation, namespace, name)? else {
             translation.warn_at_option("client-ca-secret", missing_secret(secret));
             return Ok(false);
         };
@@ -299,31 +313,19 @@ impl References<'_> {
         format: UserFormat,
     ) -> Result<Option<BTreeMap<String, String>>> {
         let secret = source.1;
-        if !self.is_permitted(translation, "Secret", secret, source)? {
+        if !self.is_permitted(translation, Resource::Secrets, secret, source)? {
             return Ok(None);
         }
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
-        let object = Query::object("secrets", &[namespace, name]);
-        let mut entries = |field: &str| -> OptionMap {
-            if format == UserFormat::Map {
-                return translation
-                    .value(object.clone().field(&[field]))
-                    .as_object()
-                    .cloned()
-                    .unwrap_or_default();
-            }
-            let file = translation.value(object.clone().field(&[field, "auth"]));
-            (!file.is_null())
-                .then(|| ("auth".to_owned(), file))
-                .into_iter()
-                .collect()
-        };
-        let encoded = entries("data");
-        let plain = entries("stringData");
-        if translation.value(object.field(&["metadata", "name"])).is_null() {
+        let key = [namespace, name];
+        if !translation.exists(Resource::Secrets, &key)? {
             translation.warn_at_option(source.0, missing_secret(secret));
             return Ok(None);
         }
+
+        let encoded = secret_entries(translation, key, "data", format)?;
+        let plain = secret_entries(translation, key, "stringData", format)?;
+
         // An undecodable value or byte becomes U+FFFD, which is invalid as a password hash and as an API key.
         let decoded = encoded
             .into_iter()
@@ -357,12 +359,12 @@ impl References<'_> {
             ));
             return Ok(None);
         }
-        if !self.is_permitted(translation, "Secret", secret, source)? {
+        if !self.is_permitted(translation, Resource::Secrets, secret, source)? {
             return Ok(None);
         }
 
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
-        let Some(authority): Option<Authority> = translation.get(Query::authority("secrets", namespace, name))? else {
+        let Some(authority) = read_authority(translation, namespace, name)? else {
             translation.warn_at_option(option, missing_secret(secret));
             return Ok(None);
         };
@@ -410,32 +412,33 @@ impl References<'_> {
         trust: &Trust,
         hosts: &[String],
     ) -> Result<Option<LocatedUrl>> {
-        let domain: String = translation.get(Query::setting("external_names").field(&["cluster_domain"]))?;
-        let url = match url::read(source.0, source.1, self.namespace, hosts, &domain) {
+        let domain = &EXTERNAL_NAMES.get(translation)?.cluster_domain;
+        let url = match url::read(source.0, source.1, self.namespace, hosts, domain) {
             Ok(url) => url,
             Err(finding) => {
                 translation.warn(&finding);
                 return Ok(None);
             }
         };
-        let service = url
-            .service
-            .clone()
-            .filter(|name| url.name_kind != NameKind::Other || !service_spec(translation, name).is_null());
-        let Some(service) = service else {
+
+        let Some(service) = url.service.clone() else {
             return self.locate_by_dns(translation, source, trust, url, hosts);
         };
-        if !self.is_permitted(translation, "Service", &service, source)? {
+        if url.name_kind == NameKind::Other && !service_exists(translation, &service)? {
+            return self.locate_by_dns(translation, source, trust, url, hosts);
+        }
+        if !self.is_permitted(translation, Resource::Services, &service, source)? {
             return Ok(None);
         }
 
         // An ExternalName is verified under its own name.
-        let server_name = (service_spec(translation, &service)["type"] != "ExternalName").then(|| url.written_name());
+        let is_external = service_spec(translation, &service)?.is_some_and(|spec| spec.is_external());
+        let server_name = (!is_external).then(|| url.written_name());
         let protocol = trust.service_protocol(&url.scheme, server_name.as_deref());
         let shared = if matches!(url.name_kind, NameKind::PodOfService | NameKind::PodAddress) {
             None
         } else {
-            share_port(translation, source.0, &service, &url.remote.port.to_string(), protocol)
+            share_port(translation, source.0, &service, &url.remote.port.to_string(), protocol)?
         };
         let Some(backend) = shared else {
             return self.locate_by_dns(translation, source, trust, url, hosts);
@@ -463,7 +466,8 @@ impl References<'_> {
     ) -> Result<Option<LocatedUrl>> {
         // Any other Service of such a URL has been reported as missing.
         let service = url.service.clone().filter(|_| url.name_kind == NameKind::PodOfService);
-        let is_default = DEFAULT_OPTIONS.find_field::<String>(translation, (), option).as_deref() == Some(value);
+        let defaults = DEFAULT_OPTIONS.first_shared(translation, ())?;
+        let is_default = defaults.is_some_and(|defaults| defaults.get(option) == value);
         let is_operators = is_default || translation.own_namespace()? == self.namespace;
         if is_operators && Isolation::read(translation)? != Isolation::Off {
             let destination = trust.remote(translation, option, url, UrlAuthor::Operator);
@@ -500,16 +504,16 @@ impl References<'_> {
         protocol: SharedProtocol,
     ) -> Result<Option<String>> {
         let (name, port) = split_port(source.1);
-        let is_permitted = self.is_permitted(translation, "Service", name, source)?;
-        Ok(is_permitted
-            .then(|| share_port(translation, source.0, name, port, protocol))
-            .flatten())
+        if !self.is_permitted(translation, Resource::Services, name, source)? {
+            return Ok(None);
+        }
+        share_port(translation, source.0, name, port, protocol)
     }
 
     fn is_permitted(
         self,
         translation: &mut Translation,
-        kind: &str,
+        resource: Resource,
         reference: &str,
         ReferringOption(option, value): ReferringOption<'_>,
     ) -> Result<bool> {
@@ -517,18 +521,25 @@ impl References<'_> {
         if owner == self.namespace {
             return Ok(true);
         }
-        let setting = format!("shared_{}s", kind.to_ascii_lowercase());
-        let shared: Vec<String> = translation.get(Query::setting(&setting))?;
-        let is_shared = shared
-            .iter()
-            .any(|pattern| pattern == "*" || pattern == reference || pattern.strip_suffix("/*") == Some(owner));
-        let is_open = kind == "Service"
-            && translation.value(Query::setting("external_names").field(&["cross_namespace"])) == true;
-        if is_shared || is_open || crate::annotations::defaults::has_value(translation, option, value) {
+
+        let setting = match resource {
+            Resource::ConfigMaps => SHARED_CONFIG_MAP_NAMES,
+            Resource::Services => SHARED_SERVICE_NAMES,
+            _ => SHARED_SECRET_NAMES,
+        };
+        let shared = setting.get(translation)?;
+        let is_shared = shared.contains("*") || shared.contains(reference) || shared.contains(&format!("{owner}/*"));
+        let is_open = resource == Resource::Services && EXTERNAL_NAMES.get(translation)?.cross_namespace;
+        if is_shared || is_open || crate::annotations::defaults::has_value(translation, option, value)? {
             return Ok(true);
         }
+
+        let kind = resource.kind();
         let message = format!("{option} refers to {kind} {reference} in another namespace");
-        let hint = format!("use one in the same namespace, or add it to the setting {setting}");
+        let hint = format!(
+            "use one in the same namespace, or add it to the setting shared_{}",
+            resource.name()
+        );
         let finding = Finding::error(Reason::ReferenceNotPermitted, message, &hint);
         translation.warn_at_option(option, finding.referring_to(kind, reference));
         Ok(false)
@@ -542,26 +553,28 @@ fn share_port(
     service: &str,
     wanted: &str,
     protocol: SharedProtocol,
-) -> Option<String> {
-    let spec = service_spec(translation, service);
-    let (namespace, name) = service.split_once('/')?;
-    let is_wanted = |port: &&Value| wanted.is_empty() || to_text(&port["port"]) == wanted || port["name"] == wanted;
-    let ports = spec["ports"].as_array().into_iter().flatten();
-    let Some(port) = ports
-        .filter(|port| port["protocol"].is_null() || port["protocol"] == "TCP")
-        .find(is_wanted)
-    else {
-        let finding = if spec.is_null() {
-            missing_service(service)
-        } else {
-            missing_port(service, wanted)
-        };
-        translation.warn_at_option(option, finding);
-        return None;
+) -> Result<Option<String>> {
+    let Some((namespace, name)) = service.split_once('/') else {
+        return Ok(None);
     };
+    let Some(spec) = ServiceSpec::read(translation, namespace, name)? else {
+        translation.warn_at_option(option, missing_service(service));
+        return Ok(None);
+    };
+
+    let port = spec.tcp_ports().find(|port| is_selected(port, wanted));
+    let Some(number) = port.and_then(|port| u64::try_from(port.port).ok()) else {
+        translation.warn_at_option(option, missing_port(service, wanted));
+        return Ok(None);
+    };
+
     let SharedProtocol { suffix, policy } = protocol;
-    SHARED_SERVICES.emit(translation, (namespace, name, &port["port"], &suffix), &policy);
-    Some(format!("{namespace}_-_{name}_{}:{suffix}", port["port"]))
+    SHARED_SERVICES.emit(translation, (namespace, name, number, &suffix), &policy);
+    Ok(Some(format!("{namespace}_-_{name}_{number}:{suffix}")))
+}
+
+fn is_selected(port: &ServicePort, wanted: &str) -> bool {
+    wanted.is_empty() || port.port.to_string() == wanted || port.name == wanted
 }
 
 /// Splits `NAMESPACE/NAME[:PORT]`. The port is empty if there is none.
@@ -569,8 +582,51 @@ fn split_port(service: &str) -> (&str, &str) {
     service.split_once(':').unwrap_or((service, ""))
 }
 
-fn service_spec(translation: &mut Translation, service: &str) -> Value {
-    translation.value(Query::object("services", &service.splitn(2, '/').collect::<Vec<_>>()).field(&["spec"]))
+fn service_spec(translation: &mut Translation, service: &str) -> Result<Option<ServiceSpec>> {
+    match service.split_once('/') {
+        Some((namespace, name)) => ServiceSpec::read(translation, namespace, name),
+        None => Ok(None),
+    }
+}
+
+fn service_exists(translation: &mut Translation, service: &str) -> Result<bool> {
+    match service.split_once('/') {
+        Some((namespace, name)) => translation.exists(Resource::Services, &[namespace, name]),
+        None => Ok(false),
+    }
+}
+
+/// Returns whether a tenant's text may be printed as configuration, and reports it otherwise.
+fn allows_directives(translation: &mut Translation) -> Result<bool> {
+    let label = PartLabel::new("the annotation with HAProxy directives");
+    let allowed = translation.try_part(label, |translation| {
+        if Isolation::read(translation)? == Isolation::Strict {
+            let message = "the setting untrusted_tenants does not allow HAProxy directives";
+            return Err(Stop::invalid(message.to_owned(), "remove the annotation"));
+        }
+        translation.require_raw_text()
+    })?;
+    Ok(allowed.is_some())
+}
+
+/// Returns `None` without the Secret.
+fn read_authority(translation: &mut Translation, namespace: &str, name: &str) -> Result<Option<Authority>> {
+    let secret = DataObject::secret(translation, namespace, name)?;
+    secret.map(|secret| secret.authority(translation)).transpose()
+}
+
+/// Returns the entries in a field of a Secret that a format has.
+fn secret_entries(translation: &mut Translation, key: [&str; 2], field: &str, format: UserFormat) -> Result<OptionMap> {
+    if format != UserFormat::Map {
+        let file = translation.object_field(Resource::Secrets, &key, &[field, "auth"])?;
+        return Ok(file.into_iter().map(|file| ("auth".to_owned(), file)).collect());
+    }
+
+    // The parser's message would quote the value.
+    let Parsed(entries) = translation
+        .object_field(Resource::Secrets, &key, &[field])?
+        .unwrap_or_default();
+    Ok(entries.map_err(|_| format!("{field} of Secret {} is not a map", key.join("/")))?)
 }
 
 fn missing_secret(secret: &str) -> Finding {
@@ -604,14 +660,13 @@ fn decode(value: &Value) -> Option<String> {
 }
 
 /// Returns whether a Service has a ready endpoint, or needs none.
-pub(crate) fn has_endpoints(translation: &mut Translation, namespace: &str, service: &str) -> bool {
-    let kind = translation.value(Query::object("services", &[namespace, service]).field(&["spec", "type"]));
-    let slices = translation.value(Query::objects("endpointslices", &[namespace, service]).field(&["endpoints"]));
-    let mut endpoints = slices
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_array)
-        .flatten();
-    kind == "ExternalName" || endpoints.any(|endpoint| endpoint["conditions"]["ready"] != false)
+pub(crate) fn has_endpoints(translation: &mut Translation, namespace: &str, service: &str) -> Result<bool> {
+    let kind: Option<String> =
+        translation.object_field(Resource::Services, &[namespace, service], &["spec", "type"])?;
+    if kind.is_some_and(|kind| kind == "ExternalName") {
+        return Ok(true);
+    }
+
+    let slices = EndpointSlice::read_all(translation, namespace, service)?;
+    Ok(slices.iter().flat_map(|slice| &slice.endpoints).any(Endpoint::is_ready))
 }

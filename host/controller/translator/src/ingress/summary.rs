@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::translation::{
-    Collection, Detail, Finding, Metadata, Query, Reason, Result, Translation, distinct, to_text,
+    Collection, Detail, Finding, Metadata, Reason, Resource, Result, Translation, distinct,
+    settings::DEFAULT_ANNOTATIONS, to_text,
 };
+use haptic_model::{Digest, Framer};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
 
@@ -13,8 +15,10 @@ use crate::{
     address_lists::config_maps,
     alternatives::satisfy,
     annotations::{
-        self, AnnotationSettings, Origin, Table, defaults::DEFAULT_OPTIONS, unenforced::Protection, unhandled,
+        self, AnnotationSettings, Origin, defaults::DEFAULT_OPTIONS, plain::PlainOptions, unenforced::Protection,
+        unhandled, vocabularies,
     },
+    is_default,
     options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
     policies::ingress::{AppliedPolicies, Reporting, has_policies},
 };
@@ -41,22 +45,31 @@ pub(crate) struct SummaryInput {
     annotations: OptionMap,
     /// The keys that other libraries implement.
     claimed: Vec<String>,
-    tables: Vec<Table>,
-    /// The options of the setting `default_annotations`, and the setting itself.
+    /// The options of the setting `default_annotations`.
     defaults: Options,
-    default_annotations: OptionMap,
     settings: AnnotationSettings,
+    /// Whether this is an earlier version that `KeepLast` renders again. It publishes nothing.
+    #[serde(default)]
+    is_kept: bool,
 }
 
 /// The result of reading the annotations of an Ingress.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct IngressSummary {
+    /// The digest of the annotations that it was read from.
+    #[serde(skip)]
+    pub(super) source: Option<Digest>,
     /// The options with all defaults. `None` for a plain Ingress.
     pub(crate) options: Option<Options>,
     /// The options of a plain Ingress, which it needs if its host has a canary or a client CA, and those of a canary.
     #[serde(skip_serializing_if = "Options::is_empty")]
     pub(super) own: Options,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) plain: PlainOptions,
+    /// The invalid value that fails the Ingress.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub(super) failure: Option<Finding>,
     /// Whether anything restricts access.
     pub(super) protected: bool,
     /// Whether a restriction cannot be enforced.
@@ -66,7 +79,7 @@ pub(crate) struct IngressSummary {
     /// The policies that the Ingress names. The second stage adds them.
     #[serde(skip_serializing)]
     pub(super) policies: Vec<String>,
-    /// The keys that the library `ingress` must not report as unknown.
+    /// The keys that must not be reported as unknown.
     pub(super) handled: Vec<String>,
     /// The options that a canary's main Ingress must have too.
     #[serde(skip_serializing_if = "Options::is_empty")]
@@ -84,7 +97,7 @@ pub(crate) struct IngressSummary {
 }
 
 /// The options for the paths of one Service, whose annotations override those of the Ingress.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ServiceSummary {
     pub(super) options: Options,
@@ -97,25 +110,14 @@ pub(super) struct ServiceSummary {
 pub(crate) fn publish(translation: &mut Translation, Ingress { mut metadata, spec }: Ingress) -> Result<()> {
     let own_annotations = metadata.take_annotations();
     let policies = AppliedPolicies::read(translation, &metadata, own_annotations, Reporting::Silent)?;
-    let mut annotations = policies.annotations.clone();
-    annotations.retain(|key, _| !key.starts_with("kubectl.kubernetes.io/"));
 
-    let input = SummaryInput {
-        metadata: metadata.clone(),
-        spec: Some(Spec::read(&spec)?),
-        claimed: translation.claimed_annotations()?,
-        tables: Table::read_for_keys(translation, &annotations)?,
-        annotations,
-        defaults: DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default(),
-        default_annotations: translation.default_annotations(),
-        settings: AnnotationSettings::read(translation)?,
-    };
-    let mut summary = read(translation, input)?;
-    summary.closed |= policies.is_closed;
-    summary.guarded |= policies.is_closed;
+    let spec = Spec::read(spec)?;
+    let input = SummaryInput::new(translation, &metadata, &spec, &policies)?;
+    let summary = read(translation, input)?.with_policies(&policies);
     SUMMARIES.emit(translation, (&metadata.namespace, &metadata.name), &summary);
 
     if summary.is_canary() {
+        canary::request_main_paths(translation, &metadata.namespace);
         let protection = Protection::enforced_if(summary.protected);
         let is_unenforced = unhandled::report(
             translation,
@@ -125,38 +127,77 @@ pub(crate) fn publish(translation: &mut Translation, Ingress { mut metadata, spe
             protection,
         )?;
         if !is_unenforced && !summary.closed {
-            canary::publish_paths(translation, &metadata, &Spec::read(&spec)?, &summary)?;
+            canary::publish_paths(translation, &metadata, &spec, &summary)?;
         }
     }
     Ok(())
+}
+
+/// Returns the summary of this version of an Ingress, or `None` if the first stage has failed or had nothing to read.
+pub(super) fn for_version(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    spec: &Spec,
+    policies: &AppliedPolicies,
+) -> Result<Option<IngressSummary>> {
+    let Some(published) = SUMMARIES.first(translation, (&metadata.namespace, &metadata.name))? else {
+        return Ok(None);
+    };
+    if published.source == Some(digest(&policies.annotations)) {
+        return Ok(Some(published));
+    }
+
+    // The first stage has accepted a newer version, which then failed.
+    let input = SummaryInput {
+        is_kept: true,
+        ..SummaryInput::new(translation, metadata, spec, policies)?
+    };
+    Ok(Some(read(translation, input)?.with_policies(policies)))
+}
+
+fn is_read(key: &str) -> bool {
+    !key.starts_with("kubectl.kubernetes.io/")
+}
+
+fn digest(annotations: &OptionMap) -> Digest {
+    let mut framer = Framer::default();
+    for (key, value) in annotations.iter().filter(|(key, _)| is_read(key)) {
+        framer.field(key).field(to_text(value));
+    }
+    framer.finish()
 }
 
 pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result<IngressSummary> {
     let SummaryInput {
         metadata,
         annotations: all,
-        tables,
         settings,
         ..
     } = input;
+    let tables = vocabularies(translation)?;
     let mut own = all.clone();
     own.retain(|key, _| !input.claimed.contains(key));
     let mut reader = annotations::AnnotationInput::new(own, tables, &metadata.namespace, settings);
     reader.spec = input.spec.unwrap_or_default();
     reader.defaults = input.defaults;
     let services = service_annotations(translation, &reader)?;
+
     let annotations::OptionSummary {
         options,
         own,
+        plain,
+        failure,
         protected,
         closed,
         handled,
         protection,
         fields,
-    } = annotations::read(translation, &mut reader)?.summary;
+    } = annotations::read(translation, &reader)?.summary;
     let mut summary = IngressSummary {
         options,
         own,
+        plain,
+        failure,
         protected,
         closed,
         handled,
@@ -164,25 +205,35 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
         fields,
         ..IngressSummary::default()
     };
-    if let Some(options) = summary.options.as_ref().filter(|_| !summary.is_canary()) {
+
+    if let Some(options) = summary
+        .options
+        .as_ref()
+        .filter(|_| !summary.is_canary() && !input.is_kept)
+    {
         facts::publish(translation, &metadata, &reader.spec, options)?;
         facts::publish_client_requirement(translation, &metadata, &reader.spec, options, &all);
         marks::publish(translation, &metadata, &reader.spec, options, &summary.own, &all);
     }
-    if let Some(options) = &summary.options {
+    if let Some(options) = summary.options.as_ref().filter(|_| !input.is_kept) {
         config_maps::request(translation, options);
     }
     if let Some(options) = summary.options.as_ref().filter(|_| !summary.closed) {
         satisfy::report_ingress(translation, &summary.own, options);
     }
     summary.read_services(translation, &mut reader, services)?;
-    let snippet = all.get("haptic.rs/backend-snippet").map(to_text);
-    if snippet.is_some_and(|text| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(&text)) {
+
+    // A snippet that denies requests protects the Ingress even if it is invalid.
+    let written = all.get("haptic.rs/backend-snippet").map(to_text);
+    let snippet = written.as_deref().or(summary.plain.snippet());
+    if snippet.is_some_and(|text| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(text)) {
         summary.protected = true;
         summary.options.get_or_insert_with(|| summary.own.clone());
     }
     summary.read_passthrough(translation, &reader.settings);
-    summary.guarded = summary.protected || summary.closed || guards::has_restriction(&all, &input.default_annotations);
+
+    let default_annotations = DEFAULT_ANNOTATIONS.get(translation)?;
+    summary.guarded = summary.protected || summary.closed || guards::has_restriction(&all, &default_annotations);
     if summary.options.is_some() && !summary.is_canary() {
         summary.own = Options::default();
     }
@@ -194,24 +245,59 @@ fn service_annotations(
     translation: &mut Translation,
     reader: &annotations::AnnotationInput,
 ) -> Result<Vec<(String, OptionMap)>> {
+    if reader.tables.len() < 2 {
+        return Ok(Vec::new());
+    }
+
     let mut found = Vec::new();
-    for name in distinct(
-        reader
-            .spec
-            .services()
-            .filter(|_| reader.tables.len() > 1)
-            .map(|service| service.name)
-            .collect(),
-    ) {
-        let query = Query::object("services", &[&reader.namespace, &name]).field(&["metadata", "annotations"]);
-        let mut annotations: OptionMap = translation.get(query)?;
-        annotations.retain(|key, _| reader.tables.iter().any(|table| table.matches_prefix(key)));
-        found.extend((!annotations.is_empty()).then_some((name, annotations)));
+    for name in distinct(reader.spec.services().map(|service| service.name.clone()).collect()) {
+        let path = ["metadata", "annotations"];
+        let annotations = translation.object_field(Resource::Services, &[&reader.namespace, &name], &path)?;
+        let mut annotations: OptionMap = annotations.unwrap_or_default();
+        annotations.retain(|key, _| reader.tables.values().any(|table| table.matches_prefix(key)));
+        if !annotations.is_empty() {
+            found.push((name, annotations));
+        }
     }
     Ok(found)
 }
 
+// === impl SummaryInput ===
+
+impl SummaryInput {
+    fn new(
+        translation: &mut Translation,
+        metadata: &Metadata,
+        spec: &Spec,
+        policies: &AppliedPolicies,
+    ) -> Result<Self> {
+        let mut annotations = policies.annotations.clone();
+        annotations.retain(|key, _| is_read(key));
+
+        Ok(Self {
+            metadata: metadata.clone(),
+            spec: Some(spec.clone()),
+            claimed: translation.claimed_annotations()?,
+            annotations,
+            defaults: DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default(),
+            settings: AnnotationSettings::read(translation)?,
+            is_kept: false,
+        })
+    }
+}
+
+// === impl IngressSummary ===
+
 impl IngressSummary {
+    fn with_policies(self, policies: &AppliedPolicies) -> Self {
+        Self {
+            source: Some(digest(&policies.annotations)),
+            closed: self.closed || policies.is_closed,
+            guarded: self.guarded || policies.is_closed,
+            ..self
+        }
+    }
+
     /// Returns the summary of an Ingress whose annotations could not be read.
     pub(super) fn failed(annotations: &OptionMap) -> Self {
         let handled = annotations.keys().cloned().collect();
@@ -231,7 +317,7 @@ impl IngressSummary {
         metadata: &Metadata,
         annotations: &OptionMap,
     ) -> Result<bool> {
-        if !self.guarded || self.closed || translation.default_annotations().is_empty() {
+        if !self.guarded || self.closed || DEFAULT_ANNOTATIONS.get(translation)?.is_empty() {
             return Ok(self.guarded);
         }
         if self.services.values().any(|service| service.restricts)
@@ -240,9 +326,11 @@ impl IngressSummary {
             return Ok(true);
         }
 
-        let tables = Table::read_for_keys(translation, annotations)?;
+        let tables = vocabularies(translation)?;
         Ok(annotations.keys().filter_map(|key| key.rsplit('/').next()).any(|name| {
-            name.ends_with("snippet") || name.starts_with("config-") || tables.iter().any(|table| table.restricts(name))
+            name.ends_with("snippet")
+                || name.starts_with("config-")
+                || tables.values().any(|table| table.restricts(name))
         }))
     }
 
@@ -265,19 +353,12 @@ impl IngressSummary {
         }
         translation.spend_copies(services.len(), &(&reader.annotations, &reader.defaults))?;
         let ingress_annotations = reader.annotations.clone();
-        let keys = ingress_annotations
-            .keys()
-            .chain(services.iter().flat_map(|(_, annotations)| annotations.keys()));
-        let names: Vec<_> = keys
-            .filter_map(|key| key.rsplit('/').next())
-            .map(str::to_owned)
-            .collect();
-        reader.tables = translation.get(Query::tables(&names))?;
+
         for (name, mut own) in services {
             let rows = |key: &str| {
                 reader
                     .tables
-                    .iter()
+                    .values()
                     .filter_map(|table| table.service_key_restricts(key))
                     .max()
             };
@@ -292,7 +373,7 @@ impl IngressSummary {
                         && other.rsplit('/').next() == key.rsplit('/').next()
                         && reader
                             .tables
-                            .iter()
+                            .values()
                             .any(|table| table.service_key_restricts(key).is_some() && table.matches_prefix(other))
                 };
                 ingress_annotations

@@ -218,7 +218,7 @@ impl TargetInput<'_> {
         let variables_for = |service: &ServiceRef| {
             [
                 pair("service_name", &service.name),
-                pair("service_port", &service.port()),
+                pair("service_port", &service.port.to_string()),
             ]
         };
         self.service.into_iter().flat_map(variables_for).collect()
@@ -243,7 +243,7 @@ impl TargetInput<'_> {
         Some(ErrorPages {
             statuses: statuses.join(" "),
             service: service.name.clone(),
-            port: service.port(),
+            port: service.port.to_string(),
             destination,
         })
     }

@@ -2,8 +2,9 @@
 
 use std::net::IpAddr;
 
-use crate::translation::{Collection, Finding, Query, Reason, Translation, without_nulls};
+use crate::translation::{Collection, Finding, Reason, Setting, Translation, without_nulls};
 use route_model::{Destination, text};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::url::Url;
@@ -17,6 +18,17 @@ const REMOTE_PORTS: Collection<(u64,), bool> = Collection::new("_remote-ports");
 const REMOTE_BACKENDS: Collection<(String, String), bool> = Collection::new("_remote-backends");
 
 pub(crate) const SYSTEM_CA: &str = "@system-ca";
+
+const IS_PREFLIGHT: Setting<bool> = Setting::new(VerifiedServer::SETTING);
+
+/// The report of a server that the system's CAs verify.
+#[derive(PartialEq, Serialize)]
+pub struct VerifiedServer(pub String);
+
+impl VerifiedServer {
+    /// The private setting that requests these reports.
+    pub const SETTING: &str = "_is_preflight";
+}
 
 /// The certificates that the server of a URL may have.
 pub(super) enum Trust {
@@ -47,8 +59,8 @@ pub(crate) fn report_address(translation: &mut Translation, subject: &str, name:
 
 /// Names a server that the system's CAs verify, if `haptic preflight` runs the templates.
 pub(crate) fn list_for_preflight(translation: &mut Translation, server: &str) {
-    if translation.value(Query::setting("_is_preflight")) == true {
-        translation.note(server, "VerifiedServer");
+    if IS_PREFLIGHT.value(translation).is_ok_and(|is_preflight| is_preflight) {
+        translation.report(VerifiedServer(server.to_owned()));
     }
 }
 

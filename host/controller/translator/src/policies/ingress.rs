@@ -9,7 +9,7 @@ use route_model::text;
 use serde::Serialize;
 
 use super::{
-    POLICIES, lists,
+    ParsedPolicy, lists,
     merge::{MergedPolicies, lost_fields},
 };
 use crate::{
@@ -105,13 +105,12 @@ fn apply(
             Vec::new()
         });
     // A missing policy is no error, because Helm creates an Ingress first, and the webhook would deny it.
-    for policy in named
-        .iter()
-        .filter(|policy| !policies::exists(translation, &namespace, policy))
-    {
-        problem = Some(format!(
-            "RoutePolicy {namespace}/{policy} does not exist; create it or fix annotation {key}"
-        ));
+    for policy in &named {
+        if !policies::exists(translation, &namespace, policy)? {
+            problem = Some(format!(
+                "RoutePolicy {namespace}/{policy} does not exist; create it or fix annotation {key}"
+            ));
+        }
     }
     findings.extend(conflicts(translation, &namespace, &named)?);
     let level = read_level(translation, namespace, name, &named)?;
@@ -125,7 +124,7 @@ fn apply(
         contributions.insert(0, AccessContribution::from_annotations(&annotations));
         satisfy::report_merge(translation, &contributions);
     }
-    lists::expand(translation, &level.namespace, &mut parsed);
+    lists::expand(translation, &level.namespace, &mut parsed)?;
     let field = problem.is_some().then(|| annotation_field(&key));
     let mut invalid = problem.or(invalid);
     let replaced: Vec<_> = parsed
@@ -200,9 +199,7 @@ fn conflicts(translation: &mut Translation, namespace: &str, named: &[String]) -
     let mut earlier = Options::default();
     let mut findings = Vec::new();
     for name in named.iter().filter(|_| named.len() > 1) {
-        let mut options: Options = POLICIES
-            .first_field(translation, (namespace, name), "options")?
-            .unwrap_or_default();
+        let mut options = ParsedPolicy::find_options(translation, namespace, name)?;
         let lost = lost_fields(&options, &earlier).join(", ");
         if !lost.is_empty() {
             let message = format!("{lost} of RoutePolicy {name} has no effect, because a policy named before it wins");

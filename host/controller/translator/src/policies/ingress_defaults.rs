@@ -4,48 +4,47 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Query, Result, Translation};
 use route_options::{OptionName, OptionScope};
 
 use super::outer::default_options;
-use crate::options::{HttpsRedirect, OptionMap, Options};
+use crate::{
+    annotations::{self, Table},
+    options::{HttpsRedirect, Options},
+    translation::{
+        Result, Translation,
+        settings::{HSTS, HTTPS_REDIRECT, PUBLIC_HTTPS_PORT},
+    },
+};
 
 /// Returns the defaults for each table of annotations.
 pub(crate) fn all(translation: &mut Translation) -> Result<BTreeMap<String, Options>> {
     let mut defaults = BTreeMap::new();
-    for table in table_names(translation)? {
-        defaults.insert(table.clone(), read(translation, &table)?);
+    for (name, table) in &*annotations::vocabularies(translation)? {
+        defaults.insert(name.clone(), read(translation, table)?);
     }
     Ok(defaults)
 }
 
 /// Returns the defaults of one table, or `None` if no library has it.
-pub(super) fn find(translation: &mut Translation, table: &str) -> Result<Option<Options>> {
-    let is_known = table_names(translation)?.iter().any(|name| name == table);
-    let defaults = read(translation, table)?;
-    Ok(is_known.then_some(defaults))
-}
-
-fn table_names(translation: &mut Translation) -> Result<Vec<String>> {
-    translation.get(Query::setting_keys("annotation_vocabularies"))
+pub(super) fn find(translation: &mut Translation, name: &str) -> Result<Option<Options>> {
+    let tables = annotations::vocabularies(translation)?;
+    tables.get(name).map(|table| read(translation, table)).transpose()
 }
 
 /// Computes the defaults as for an Ingress. In rising precedence, they come from the controller's defaults, the
 /// settings and `default_annotations`.
-fn read(translation: &mut Translation, table: &str) -> Result<Options> {
-    let controller_defaults: OptionMap =
-        translation.get(Query::setting("annotation_vocabularies").field(&[table, "defaults"]))?;
+fn read(translation: &mut Translation, table: &Table) -> Result<Options> {
     let mut options = Options::default();
-    options.set_all(&controller_defaults)?;
-    if translation.get(Query::setting("https_redirect"))? {
+    options.set_all(&table.defaults)?;
+    if HTTPS_REDIRECT.value(translation)? {
         options.https_redirect = Some(HttpsRedirect::Always);
     }
-    let hsts: String = translation.get(Query::setting("hsts"))?;
+    let hsts = HSTS.value(translation)?;
     if !hsts.is_empty() {
         options.hsts = Some(hsts);
         options.hsts_behind_proxy = options.like_nginx;
     }
-    let port: Option<u64> = translation.get(Query::setting("public_https_port"))?;
+    let port = PUBLIC_HTTPS_PORT.value(translation)?;
     options.https_redirect_port = port.filter(|port| *port != 443);
     options.overlay(default_options(translation)?);
     options.retain(|name| OptionName::find(name).is_some_and(|option| option.scope() == OptionScope::Inherited));

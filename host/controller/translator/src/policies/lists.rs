@@ -32,22 +32,26 @@ pub(super) fn store(translation: &mut Translation, namespace: &str, parsed: &mut
 }
 
 /// Gives the fields for an Ingress the complete address lists of the merged options.
-pub(super) fn expand(translation: &mut Translation, namespace: &str, parsed: &mut ParsedPolicy) {
+pub(super) fn expand(translation: &mut Translation, namespace: &str, parsed: &mut ParsedPolicy) -> Result<()> {
     let lists = [&parsed.options.allow_list, &parsed.options.deny_list];
     for (option, list) in OPTIONS.into_iter().zip(lists) {
         let Some(list) = list else { continue };
-        let networks = list.iter().flat_map(|item| expand_item(translation, namespace, item));
-        parsed.annotations.insert(annotation_key(option), networks.collect());
+        let mut networks = Vec::new();
+        for item in list {
+            networks.extend(expand_item(translation, namespace, item)?);
+        }
+        parsed.annotations.insert(annotation_key(option), networks.into());
     }
+    Ok(())
 }
 
-fn expand_item(translation: &mut Translation, namespace: &str, item: &str) -> Vec<String> {
+fn expand_item(translation: &mut Translation, namespace: &str, item: &str) -> Result<Vec<String>> {
     if ListReference::parse(item).is_none() {
-        return vec![item.to_owned()];
+        return Ok(vec![item.to_owned()]);
     }
 
     // A reference that remains is an invalid network, which closes the routes.
-    LISTS
-        .find(translation, (namespace, item))
-        .unwrap_or_else(|| vec![item.to_owned()])
+    Ok(LISTS
+        .first(translation, (namespace, item))?
+        .unwrap_or_else(|| vec![item.to_owned()]))
 }

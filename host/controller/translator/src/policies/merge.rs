@@ -6,7 +6,7 @@ use crate::translation::{
 };
 use route_options::{Inheritance, OptionName};
 
-use super::{POLICIES, ParsedPolicy};
+use super::ParsedPolicy;
 use crate::{
     alternatives::satisfy::AccessContribution,
     annotations::fields::{annotation_key, concatenate, option_path},
@@ -128,9 +128,7 @@ impl MergedPolicies {
 fn find_conflict(translation: &mut Translation, namespace: &str, names: &[String]) -> Result<Option<String>> {
     let mut winner = Options::default();
     for name in names {
-        let mut options: Options = POLICIES
-            .first_field(translation, (namespace, name), "options")?
-            .unwrap_or_default();
+        let mut options = ParsedPolicy::find_options(translation, namespace, name)?;
         let lost = lost_protections(&options, &winner).join(", ");
         if !lost.is_empty() {
             let cause =

@@ -1,20 +1,18 @@
 //! The status of a RoutePolicy, with one ancestor for each object that it refers to or that refers to it.
 
 use crate::translation::{
-    Finding, Metadata, Phase, Query, Reason, Result, Translation,
+    Finding, Metadata, Phase, Reason, Result, Translation,
     policies::{MAX_POLICIES, TARGETS, USERS},
+    settings::INGRESS_CONTROLLER,
 };
 use serde_json::{Value, json};
 
 use super::{
-    GATEWAY_GROUP, MAX_TARGETS, POLICIES, ParsedPolicy, STANDS_IN_FOR, TARGET_KINDS, TargetRef, admit_first_version,
+    GATEWAY_GROUP, MAX_TARGETS, ParsedPolicy, RoutePolicy, STANDS_IN_FOR, TARGET_KINDS, TargetRef, admit_first_version,
     merge::{lost_fields, lost_protections},
     ownership,
 };
-use crate::{
-    gateway::listeners::{PARENTS, ParentListener},
-    options::Options,
-};
+use crate::gateway::listeners::PARENTS;
 
 /// The reason and the message of a condition that is false.
 type Problem = (Reason, String);
@@ -25,16 +23,16 @@ struct StatusReporter<'a> {
     parsed: ParsedPolicy,
 }
 
-pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()> {
-    let Metadata { namespace, name, .. } = &crate::translation::parse(&policy["metadata"])?;
-    let mut reporter = StatusReporter {
+pub(crate) fn report(translation: &mut Translation, policy: RoutePolicy) -> Result<()> {
+    let Metadata { namespace, name, .. } = &policy.metadata;
+    let reporter = StatusReporter {
         namespace,
         name,
         parsed: ParsedPolicy::find(translation, namespace, name)?,
     };
-    let controller: String = translation.setting("ingress_controller")?;
+    let controller = INGRESS_CONTROLLER.value(translation)?;
     let users = USERS.keys(translation, (namespace, name))?;
-    let listed = policy["spec"]["targetRefs"]
+    let listed = policy.spec["targetRefs"]
         .as_array()
         .into_iter()
         .flatten()
@@ -42,7 +40,7 @@ pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()>
     let targets: Vec<TargetRef> = listed
         .filter_map(|target| crate::translation::parse(target).ok())
         .collect();
-    if let Some(original) = policy["spec"][STANDS_IN_FOR].as_str() {
+    if let Some(original) = policy.spec[STANDS_IN_FOR].as_str() {
         return reporter.report_stand_in(translation, original, &targets);
     }
 
@@ -89,22 +87,13 @@ pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()>
         let hint = "name it in an ExtensionRef filter or the annotation haptic.rs/route-policy, or set spec.targetRefs";
         translation.warn(&Finding::warning(Reason::UnusedPolicy, message, hint));
     }
-    if reporter.parsed.lacks_library && ancestors.iter().any(|(_, problem)| problem.is_none()) {
-        let cause = "the library annotations is not loaded";
-        let hint = "load it, or set the chart's nativeAnnotations to true";
-        translation.warn(&Finding::invalid(
-            format!("the policy's routes are closed, because {cause}"),
-            hint,
-        ));
-        reporter.parsed.invalid.push(format!("{cause}; {hint}"));
-    }
     let has_invalid_target = ancestors
         .iter()
         .any(|(_, problem)| matches!(problem, Some((Reason::Invalid, _))));
     let ParsedPolicy { invalid, resolved, .. } = &reporter.parsed;
     let has_errors = has_invalid_target || !invalid.is_empty() || resolved.is_closed;
     if has_errors && reporter.parsed.protects() && !targets.is_empty() {
-        admit_first_version(translation, &policy);
+        admit_first_version(translation)?;
     }
 
     for (target, problem) in ancestors.into_iter().take(MAX_TARGETS) {
@@ -163,20 +152,19 @@ impl StatusReporter<'_> {
                 format!("{what}; create it, or fix spec.targetRefs"),
             )))
         };
-        let Some([.., resource]) = TARGET_KINDS.iter().find(|[_, known, _]| known == kind) else {
+        let Some(&(_, resource)) = TARGET_KINDS.iter().find(|(_, known)| known.kind() == kind) else {
             return Ok(missing(format!("a policy cannot target the kind {kind}")));
         };
         let sections = if ["Gateway", "ListenerSet"].contains(&kind.as_str()) {
-            let listeners: Option<Vec<ParentListener>> =
-                PARENTS.first_field(translation, (kind, self.namespace, name), "listeners")?;
-            listeners.map(|all| all.into_iter().map(|listener| listener.name).collect())
+            let parent = PARENTS.first_shared(translation, (kind, self.namespace, name))?;
+            parent.map(|parent| parent.listeners.iter().map(|listener| listener.name.clone()).collect())
         } else {
             USERS.first(translation, (self.namespace, self.name, kind, name))?
         };
-        let found = translation.value(Query::object(resource, &[self.namespace, name]).field(&["metadata", "name"]));
+        let exists = translation.exists(resource, &[self.namespace, name])?;
         Ok(match sections {
-            None if found.is_null() => missing(format!("{kind} {}/{name} does not exist", self.namespace)),
-            None => ownership::is_own(translation, resource, self.namespace, name).then(|| {
+            None if !exists => missing(format!("{kind} {}/{name} does not exist", self.namespace)),
+            None => ownership::is_own(translation, resource, self.namespace, name)?.then(|| {
                 Err((
                     Reason::TargetNotServed,
                     format!("{kind} {name} is not served; see its status and Events"),
@@ -219,9 +207,7 @@ impl StatusReporter<'_> {
         };
         let mut conflicts = Vec::new();
         for older in competitors.iter().take_while(|policy| policy.name != self.name) {
-            let options: Options = POLICIES
-                .first_field(translation, (self.namespace, &older.name), "options")?
-                .unwrap_or_default();
+            let options = ParsedPolicy::find_options(translation, self.namespace, &older.name)?;
             let protections = lost_protections(&self.parsed.options, &options).join(", ");
             if !protections.is_empty() {
                 let cause = format!("the older policy {} would replace {protections}", older.name);

@@ -1,8 +1,9 @@
 //! Applies policies to one backend of a rule of Gateway API.
 
 use crate::translation::{
-    Query, Result, Translation, distinct, pair,
+    Result, Translation, distinct, pair,
     policies::{Effect, PolicyRequest},
+    settings::HSTS,
 };
 use route_model::{AccessControl, Block, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
 use route_options::{OptionGroup, OptionName, OptionScope};
@@ -17,9 +18,9 @@ use super::{
 };
 use crate::{
     alternatives::satisfy,
-    annotations::{basic, defaults::DEFAULT_ACCESS, fields::option_path},
+    annotations::{defaults::DEFAULT_ACCESS, fields::option_path, spellings},
+    backends::DEFAULT_BALANCE,
     checks::{self, DeclaredCheck},
-    dependencies::Dependency,
     ingress::{
         ServiceRef, access, backend,
         references::has_endpoints,
@@ -51,7 +52,7 @@ struct DefaultSettings<'a> {
 }
 
 pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -> Result<Effect> {
-    let hsts = translation.get(Query::setting("hsts"))?;
+    let hsts = HSTS.value(translation)?;
     let settings = TargetSettings {
         https_redirect: false,
         public_https_port: 443,
@@ -156,7 +157,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         .checks
         .iter()
         .find_map(|check| check.cookie_domain.clone());
-    layers.add_dependencies(translation);
+    layers.add_dependencies(translation)?;
     layers.mark_auth_endpoints(translation, &request);
     layers.add_backend(translation, &request)?;
     translation.spend_copies(request.matches.len(), &(&layers.own.options, &layers.default))?;
@@ -549,13 +550,15 @@ impl PolicyLayers {
     }
 
     /// Adds the Services that the rule needs besides the authentication servers of its parents.
-    fn add_dependencies(&mut self, translation: &mut Translation) {
+    fn add_dependencies(&mut self, translation: &mut Translation) -> Result<()> {
         let dependencies = &mut self.effect.dependencies;
         dependencies.extend(self.own.resolved.dependencies());
         dependencies.extend(checks::dependencies(&self.outer_checks));
         if self.default.auth.is_some() {
-            dependencies.extend(DEFAULT_ACCESS.find_field::<Dependency>(translation, ("true",), "auth_service"));
+            let access = DEFAULT_ACCESS.first_shared(translation, ("true",))?;
+            dependencies.extend(access.and_then(|access| access.auth_service.clone()));
         }
+        Ok(())
     }
 
     /// Lets the authentication requests keep their forwarding headers, as those of an Ingress of ingress-nginx do.
@@ -581,7 +584,7 @@ impl PolicyLayers {
         let resolved = &self.own.resolved;
         if resolved.fallback.is_some()
             && !is_on(options.service_upstream)
-            && !has_endpoints(translation, &service.namespace, &service.name)
+            && !has_endpoints(translation, &service.namespace, &service.name)?
         {
             self.effect.fallback.clone_from(&resolved.fallback);
         }
@@ -598,13 +601,12 @@ impl PolicyLayers {
             ("timeout-server", &options.timeout_server),
             ("timeout-connect", &options.timeout_connect),
         ] {
-            rules.set(name, &json!(time.as_ref().map(|time| basic::with_unit(name, time))))?;
+            rules.set(name, &json!(time.as_ref().map(|time| spellings::with_unit(name, time))))?;
         }
         if !rules.is_empty() || resolved.directives.is_some() {
             options.backend_directives = Some(String::new());
         }
-        let Some(mut variant) = backend::variant(&options, resolved.directives.as_deref(), basic::DEFAULT_BALANCE)
-        else {
+        let Some(mut variant) = backend::variant(&options, resolved.directives.as_deref(), DEFAULT_BALANCE) else {
             return Ok(());
         };
         variant.rules.overlay(rules);
@@ -619,7 +621,7 @@ impl PolicyLayers {
         let service = request.service.as_ref();
         let service = service.map(|service| ServiceRef {
             name: service.name.clone(),
-            port: json!({ "number": service.port }),
+            port: service.port.clone(),
         });
         let denies = |text: &String| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(text);
         let has_tls = request
@@ -685,7 +687,7 @@ impl PolicyLayers {
                 let texts = PolicyTexts::from_policy(&(&target.policy, &target.levels));
                 let variables = [
                     pair("service_name", &service.name),
-                    pair("service_port", &service.port()),
+                    pair("service_port", &service.port.to_string()),
                 ];
                 target.policy.variables = variables
                     .into_iter()

@@ -16,14 +16,10 @@ fn read(option: &str, row: &Value, field: &str, value: &Value) -> Translated {
 
 /// Reads that policy with the results of further lookups.
 fn read_in(mut world: Value, option: &str, row: &Value, field: &str, value: &Value) -> Translated {
-    let settings = json!({
-        "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
-        "server_timeout": null,
-    });
     let table = json!({ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } });
-    let input =
-        json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
-    world[format!("tables  {option}")] = json!([table]);
+    let input = json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value } });
+    world["setting annotation_vocabularies"] = json!({ "haptic": table });
+    world["setting max_header_bytes"] = json!(8192);
     translate(crate::policies::read, &input, &world)
 }
 

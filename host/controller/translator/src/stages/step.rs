@@ -1,18 +1,23 @@
 //! Runs the steps of a stage, and their units.
 
-use haptic_model::translation::{Action, Items, TranslationError, TranslationHost};
-use serde_json::{Value, json};
+use haptic_model::translation::{Items, TranslationError, TranslationHost};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::json;
 
 use super::STAGES;
 use crate::{
-    gateway::{
-        claims::claimed_ports, class::CLASSES, objects::GatewayInput, route::backends::suspect_backends, tenants,
-    },
-    ingress::Ingress,
+    annotations,
+    gateway::{claims::claimed_ports, class::CLASSES, route::backends::suspect_backends, tenants},
+    ingress::neighbours,
     isolation::Isolation,
     policies::TARGETED_KINDS,
-    translation::{Query, Result, Translation, decode, run_with},
+    translation::{
+        Collection, Resource, Result, Setting, Translation, decode, run_with,
+        settings::{DEFAULT_ANNOTATIONS, GATEWAY_CONTROLLER, SHARED_GATEWAYS},
+    },
 };
+
+const GATEWAY_SERVICES: Setting<Feature> = Setting::new("gateway_services");
 
 /// The start of the function behind a generated snippet. No plugin's filter can have it.
 pub(crate) const PREFIX: &str = "haptic:";
@@ -42,12 +47,39 @@ pub(super) struct Units {
     pub(super) on_failure: Option<(&'static str, Function)>,
 }
 
-/// The function of a unit, by the type of its item.
+/// The argument of a unit's function.
+pub(crate) trait UnitItem: Sized {
+    /// Parses the JSON of the item.
+    fn read(translation: &mut Translation, item: &str) -> Result<Self>;
+}
+
+impl<T: DeserializeOwned> UnitItem for T {
+    fn read(_: &mut Translation, item: &str) -> Result<Self> {
+        Ok(decode(item)?)
+    }
+}
+
+/// Returns the [`Run`] for a function that takes a [`UnitItem`].
+macro_rules! unit {
+    ($function:path) => {
+        step::Run::Function(|translation, text| {
+            let item = UnitItem::read(translation, text)?;
+            $function(translation, item)
+        })
+    };
+}
+pub(super) use unit;
+
+/// A setting that enables a feature.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Feature {
+    enabled: bool,
+}
+
 #[derive(Clone, Copy)]
 pub(super) enum Run {
-    Item(fn(&mut Translation, Value) -> Result<()>),
-    Ingress(fn(&mut Translation, Ingress) -> Result<()>),
-    Gateway(fn(&mut Translation, GatewayInput) -> Result<()>),
+    Function(fn(&mut Translation, &str) -> Result<()>),
     /// The library has a snippet of its own.
     Template,
 }
@@ -56,7 +88,7 @@ pub(super) enum Run {
 #[derive(Clone, Copy)]
 pub(super) enum Source {
     /// The objects of those resources that are watched.
-    Objects(&'static [&'static str]),
+    Objects(&'static [Resource]),
     /// The keys of a collection.
     Keys(&'static str),
 
@@ -86,6 +118,10 @@ pub(super) enum Condition {
     /// It is true.
     UntrustedTenants,
     DefaultAnnotations,
+    /// The library `haproxy-ingress` is loaded.
+    HaproxyIngressKeys,
+    /// An Ingress needs the paths or the certificates of others.
+    IndexedNeighbours,
     SharedGateways,
     GatewaysWatched,
     /// A GatewayClass belongs to this installation.
@@ -179,12 +215,7 @@ impl Step {
 impl Run {
     fn call(self, translation: &mut Translation, item: &str) -> Result<()> {
         match self {
-            Self::Item(function) => function(translation, decode(item)?),
-            Self::Ingress(function) => function(translation, decode(item)?),
-            Self::Gateway(function) => {
-                let input = GatewayInput::read(translation, decode(item)?)?;
-                function(translation, input)
-            }
+            Self::Function(function) => function(translation, item),
             Self::Template => Ok(()),
         }
     }
@@ -197,42 +228,41 @@ impl Source {
         let items = match self {
             Self::Objects(resources) => {
                 for resource in resources {
-                    translation.perform(Action::RenderEach {
-                        snippet,
-                        items: Items::Objects { resource },
-                    })?;
+                    let resource = resource.name();
+                    translation.render_each(snippet, Items::Objects { resource })?;
                 }
                 return Ok(());
             }
             Self::Ingresses => return render_ingresses(translation, snippet, None),
             Self::AnnotatedIngresses => {
                 let concerns_all =
-                    translation.has_options_for_all()? || TARGETED_KINDS.count_keys(translation, ())? > 0;
+                    annotations::has_options_for_all(translation)? || TARGETED_KINDS.count_keys(translation, ())? > 0;
                 return render_ingresses(translation, snippet, (!concerns_all).then_some("metadata.annotations"));
             }
             Self::Keys(collection) => Items::Keys { collection },
 
             Self::IngressesIn(collection) => {
-                let keys: Vec<(String, String)> = translation.get(Query::new("keys", collection, json!([])))?;
+                let keys = Collection::<(String, String), ()>::new(collection).keys(translation, ())?;
+                let resource = Resource::Ingresses.name();
                 Items::Named(
                     keys.into_iter()
-                        .map(|(namespace, name)| ("ingresses".to_owned(), namespace, name))
+                        .map(|(namespace, name)| (resource, namespace, name))
                         .collect(),
                 )
             }
             Self::ObjectsIn(collection) => {
-                let mut keys: Vec<(String, String, String)> =
-                    translation.get(Query::new("keys", collection, json!([])))?;
-                for (kind, ..) in &mut keys {
-                    *kind = resource_name(kind);
-                }
-                Items::Named(keys)
+                let keys = Collection::<(Resource, String, String), ()>::new(collection).keys(translation, ())?;
+                Items::Named(
+                    keys.into_iter()
+                        .map(|(resource, namespace, name)| (resource.name(), namespace, name))
+                        .collect(),
+                )
             }
             Self::Values(values) => Items::Values(values.iter().map(|value| json!(value)).collect()),
             Self::Classes => {
-                let values = vec![translation.setting("gateway_controller")?];
+                let values = vec![GATEWAY_CONTROLLER.value(translation)?];
                 Items::Selected {
-                    resource: "gatewayclasses",
+                    resource: Resource::GatewayClasses.name(),
                     field: "spec.controllerName",
                     values,
                 }
@@ -243,7 +273,7 @@ impl Source {
                     return Ok(());
                 }
                 Items::Selected {
-                    resource: "gateways",
+                    resource: Resource::Gateways.name(),
                     field: "spec.gatewayClassName",
                     values,
                 }
@@ -251,7 +281,7 @@ impl Source {
             Self::OwnServices => {
                 let values = vec![translation.own_namespace()?];
                 Items::Selected {
-                    resource: "services",
+                    resource: Resource::Services.name(),
                     field: "metadata.namespace",
                     values,
                 }
@@ -261,16 +291,7 @@ impl Source {
                 collection: suspect_backends(translation)?,
             },
         };
-        translation.perform(Action::RenderEach { snippet, items })
-    }
-}
-
-/// Returns the name under which the libraries watch a kind. The name of a resource of routes is returned as it is.
-fn resource_name(kind: &str) -> String {
-    match kind {
-        "Ingress" => "ingresses".to_owned(),
-        "RoutePolicy" => "haptic_routepolicies".to_owned(),
-        _ => format!("{}s", kind.trim_end_matches('s').to_lowercase()),
+        translation.render_each(snippet, items)
     }
 }
 
@@ -283,16 +304,17 @@ fn render_ingresses(translation: &mut Translation, snippet: &str, field: Option<
 
 impl Condition {
     fn holds(self, translation: &mut Translation) -> Result<bool> {
-        let has_services = Query::setting("gateway_services").field(&["enabled"]);
         match self {
             Self::Isolated => Ok(Isolation::read(translation)? != Isolation::Off),
-            Self::UntrustedTenants => translation.setting("untrusted_tenants"),
-            Self::DefaultAnnotations => Ok(!translation.default_annotations().is_empty()),
-            Self::SharedGateways => Ok(!translation.setting::<Vec<String>>("shared_gateways")?.is_empty()),
-            Self::GatewaysWatched => translation.get(Query::is_watched("gateways")),
+            Self::UntrustedTenants => Ok(Isolation::read(translation)? == Isolation::Strict),
+            Self::DefaultAnnotations => Ok(!DEFAULT_ANNOTATIONS.get(translation)?.is_empty()),
+            Self::HaproxyIngressKeys => Ok(annotations::vocabularies(translation)?.contains_key("haproxy-ingress")),
+            Self::IndexedNeighbours => Ok(neighbours::REQUESTS.count_keys(translation, ())? > 0),
+            Self::SharedGateways => Ok(!SHARED_GATEWAYS.get(translation)?.is_empty()),
+            Self::GatewaysWatched => translation.is_watched(Resource::Gateways),
             Self::GatewayClasses => Ok(CLASSES.count_keys(translation, ())? > 0),
-            Self::GatewayServices => translation.get(has_services),
-            Self::OwnPorts => Ok(!translation.get::<bool>(has_services)?),
+            Self::GatewayServices => Ok(GATEWAY_SERVICES.get(translation)?.enabled),
+            Self::OwnPorts => Ok(!GATEWAY_SERVICES.get(translation)?.enabled),
             Self::EarlyClaims => Ok(tenants::sets::GATEWAYS.count(translation, ())? > 0),
         }
     }

@@ -1,19 +1,17 @@
-//! The calls of template functions with which a translation declares its results.
+//! The declarations of a translation. After an error, the host has the cause and fails the unit or the part.
 
 use std::collections::BTreeSet;
 
 use haptic_model::{
     Severity,
-    translation::{Action, Block},
+    translation::{Block, MapEntries, NativeValue, Notice},
 };
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Finding, Result, Translation};
 
 /// The point at which a status applies.
-#[derive(Clone, Copy, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy)]
 pub(crate) enum Phase {
     Rendered,
     Deployed,
@@ -28,6 +26,21 @@ pub(crate) struct PartLabel {
     at: Option<String>,
     severity: Severity,
 }
+
+// === impl Phase ===
+
+impl Phase {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Rendered => "rendered",
+            Self::Deployed => "deployed",
+            Self::Failed => "failed",
+            Self::Partial => "partial",
+        }
+    }
+}
+
+// === impl PartLabel ===
 
 impl PartLabel {
     /// Names a part by the path of its field, or by a description.
@@ -54,21 +67,12 @@ impl PartLabel {
     }
 }
 
+// === impl Translation ===
+
 impl Translation<'_> {
     pub(crate) fn warn(&mut self, finding: &Finding) {
-        let Finding {
-            message,
-            reason,
-            severity,
-            hint,
-            ..
-        } = finding;
         self.findings.push(finding.clone());
-        self.call(
-            "warn",
-            message.as_str(),
-            with_subject(finding, json!({ "reason": reason, "severity": severity, "hint": hint })),
-        );
+        let _ = self.host.warn(&finding.to_notice());
     }
 
     /// Reports a finding at the field that sets an option. An option from another object has no field.
@@ -77,24 +81,22 @@ impl Translation<'_> {
         self.warn(&finding.at_optional(field));
     }
 
-    /// Reports a fact to a command that selects it by `reason`. It is no finding of a step.
-    pub(crate) fn note(&mut self, message: &str, reason: &str) {
-        self.call("warn", message, json!({ "reason": reason }));
+    /// Passes a result to the command that has started the render.
+    pub(crate) fn report(&mut self, value: impl NativeValue) {
+        let _ = self.host.report(Box::new(value));
     }
 
     /// Reports a warning only while a map has an entry with one of the keys.
     pub(crate) fn warn_while_entry(&mut self, finding: &Finding, map: &str, keys: &BTreeSet<String>) {
-        let Finding {
-            message, reason, hint, ..
-        } = finding;
-        let entry = json!({ "map": map, "keys": keys });
-        if !keys.is_empty() {
-            self.call(
-                "warn",
-                message.as_str(),
-                with_subject(finding, json!({ "reason": reason, "hint": hint, "while_entry": entry })),
-            );
+        if keys.is_empty() {
+            return;
         }
+
+        let _ = self.host.warn(&Notice {
+            severity: Severity::Warning,
+            while_entry: Some((map, keys.iter().map(String::as_str).collect())),
+            ..finding.to_notice()
+        });
     }
 
     /// Runs a step, and returns its result and the findings that it has reported.
@@ -104,17 +106,30 @@ impl Translation<'_> {
     }
 
     pub(crate) fn map_entry(&mut self, map: &str, key: &str, value: &str) {
-        self.call("map_entry", map, json!({ "key": key, "value": value }));
+        let entry = MapEntries {
+            value: value.to_owned(),
+            ..MapEntries::default()
+        };
+        self.declare_entry(map, key.to_owned(), &entry);
     }
 
     /// Declares a map entry that restricts access.
     pub(crate) fn guard_entry(&mut self, map: &str, key: &str, value: &str) {
-        self.call("map_entry", map, json!({ "key": key, "value": value, "guard": true }));
+        let entry = MapEntries {
+            value: value.to_owned(),
+            guard: true,
+            ..MapEntries::default()
+        };
+        self.declare_entry(map, key.to_owned(), &entry);
+    }
+
+    pub(crate) fn declare_entry(&mut self, map: &str, key: String, entry: &MapEntries) {
+        let _ = self.host.map_entries(&[(map, key)], entry);
     }
 
     /// Revokes the snippet that the template has named with `on_failure`.
     pub(crate) fn revoke_failure_snippet(&mut self) {
-        self.call("on_failure", Value::Null, json!({ "render": null }));
+        let _ = self.host.revoke_failure_snippet();
     }
 
     /// Makes the map entries that `declare` adds take effect only if the unit fails.
@@ -141,63 +156,23 @@ impl Translation<'_> {
         self.host.open(block)?;
         let result = step(self).map_err(|stop| self.stop(stop));
 
-        // The block may have discarded what these lookups have declared.
-        self.results.clear();
+        // The block may discard them.
+        self.certificates.clear();
         let has_succeeded = self.host.close()?;
         Ok(result.ok().filter(|_| has_succeeded))
     }
 
-    pub(crate) fn perform(&mut self, action: Action<'_>) -> Result<()> {
-        Ok(self.host.perform(action)?)
-    }
-
-    /// Prints a snippet, which sees `item` and these variables.
-    pub(crate) fn include(&mut self, snippet: &str, variables: Value) -> Result<()> {
-        self.perform(Action::Include { snippet, variables })
-    }
-
     /// Declares status fields of the unit's object.
     pub(crate) fn status(&mut self, phase: Phase, fields: Value) {
-        self.call("status", fields, json!({ "when": phase }));
+        let _ = self.host.status(phase.name(), &fields);
     }
 
     /// Declares a Kubernetes object.
     pub(crate) fn resource(&mut self, manifest: Value) {
-        self.call("resource", manifest, json!({}));
+        let _ = self.host.resource(&manifest);
     }
 
     pub(crate) fn crt_list_entry(&mut self, list: &str, certificate: &str, names: &[String]) {
-        self.call(
-            "crt_list_entry",
-            list,
-            json!({ "certificate": certificate, "sni": names }),
-        );
+        let _ = self.host.crt_list_entry(list, certificate, names);
     }
-
-    pub(crate) fn fail(&mut self, finding: &Finding) {
-        self.call(
-            "fail",
-            finding.message.as_str(),
-            with_subject(finding, json!({ "reason": finding.reason, "hint": finding.hint })),
-        );
-    }
-
-    /// Calls a template function. After an error, the host has the cause and fails the unit or the part.
-    pub(crate) fn call(&mut self, function: &str, argument: impl Into<Value>, keywords: Value) {
-        let _ = self.host.call(function, argument.into(), keywords);
-    }
-}
-
-/// Adds the field, the reference and the detail of a finding to the keyword arguments of `warn` or `fail`.
-fn with_subject(finding: &Finding, mut arguments: Value) -> Value {
-    if let Some(field) = &finding.field {
-        arguments["field"] = json!(field);
-    }
-    if let Some(reference) = &finding.reference {
-        arguments["reference"] = json!(reference);
-    }
-    if let Some(detail) = finding.detail {
-        arguments["detail"] = json!(detail);
-    }
-    arguments
 }

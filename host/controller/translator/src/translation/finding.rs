@@ -1,10 +1,12 @@
-//! Findings, which templates pass to `warn` and `fail`.
+//! The findings that the translator reports.
 
+pub(crate) use haptic_model::Severity;
+use haptic_model::translation::{Notice, Reference};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const FIX_ANNOTATION: &str = "fix or remove the annotation";
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Finding {
     pub(crate) message: String,
     pub(crate) reason: Reason,
@@ -14,19 +16,9 @@ pub(crate) struct Finding {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) field: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reference: Option<Box<FindingReference>>,
+    pub(crate) reference: Option<Box<Reference>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) detail: Option<Detail>,
-}
-
-/// The other object that a finding is about.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct FindingReference {
-    pub(crate) kind: String,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) port: Option<String>,
 }
 
 /// What distinguishes findings with the same reason. `haptic migrate` bases its verdicts on these names.
@@ -66,13 +58,6 @@ pub(crate) enum Detail {
     UnknownKeys,
     /// The options need HTTP, but the Ingress has TLS passthrough.
     UnusedWithPassthrough,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Severity {
-    Warning,
-    Error,
 }
 
 /// The reason of a finding, or of a condition in a status.
@@ -159,6 +144,19 @@ impl Finding {
         Self::error(Reason::InvalidValue, message, hint)
     }
 
+    pub(super) fn to_notice(&self) -> Notice<'_> {
+        Notice {
+            message: &self.message,
+            reason: format!("{:?}", self.reason),
+            severity: self.severity,
+            hint: self.hint.as_deref(),
+            field: self.field.as_deref(),
+            reference: self.reference.as_deref(),
+            detail: self.detail.map(|detail| format!("{detail:?}")),
+            while_entry: None,
+        }
+    }
+
     /// Returns the text for a condition, which has no field for a hint.
     pub(crate) fn message_with_hint(&self) -> String {
         match &self.hint {
@@ -186,7 +184,7 @@ impl Finding {
     #[must_use]
     pub(crate) fn referring_to(self, kind: &str, id: &str) -> Self {
         let (namespace, name) = id.split_once('/').unwrap_or(("", id));
-        let reference = FindingReference {
+        let reference = Reference {
             kind: kind.to_owned(),
             namespace: namespace.to_owned(),
             name: name.to_owned(),

@@ -1,5 +1,7 @@
 //! The prices of work that grows faster than a translation's input.
 
+use std::io;
+
 use route_model::Match;
 use serde::Serialize;
 
@@ -19,13 +21,33 @@ pub(crate) fn copy_steps(count: usize, value: &impl Serialize) -> usize {
         return 0;
     }
 
-    serde_json::to_vec(value)
-        .expect("the keys of all maps are strings")
-        .len()
-        / BYTES_PER_STEP
+    json_bytes(value) / BYTES_PER_STEP
+}
+
+pub(super) fn json_bytes(value: &impl Serialize) -> usize {
+    let mut counter = ByteCounter(0);
+    serde_json::to_writer(&mut counter, value).expect("the keys of all maps are strings");
+    counter.0
+}
+
+struct ByteCounter(usize);
+
+impl io::Write for ByteCounter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl Translation<'_> {
+    pub(crate) fn spend_bytes(&mut self, bytes: usize) -> Result<()> {
+        self.spend(bytes / BYTES_PER_STEP)
+    }
+
     /// Pays for comparing each item of one list with each item of another.
     pub(crate) fn spend_comparisons(&mut self, items: usize, others: usize) -> Result<()> {
         self.spend(items.saturating_mul(others) / COMPARISONS_PER_STEP)

@@ -1,7 +1,9 @@
 //! The parts that all Kubernetes objects have.
 
-use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde::{Deserialize, Deserializer, de::DeserializeOwned};
+use serde_json::{Map, Value, value::RawValue};
+
+use super::decode_set_fields;
 
 /// The prefixes of the annotations of other ingress controllers.
 const CONTROLLER_PREFIXES: [&str; 6] = [
@@ -22,6 +24,33 @@ pub(crate) struct Metadata {
     annotations: Option<Map<String, Value>>,
     pub(crate) labels: Value,
 }
+
+/// A part of an object, or why it has the wrong form. The rest of the object is read in either case.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Parsed<T>(pub(crate) Result<T, String>);
+
+// === impl Parsed ===
+
+impl<T> Parsed<T> {
+    pub(crate) fn get(&self) -> Result<&T, String> {
+        self.0.as_ref().map_err(Clone::clone)
+    }
+}
+
+impl<T: Default> Default for Parsed<T> {
+    fn default() -> Self {
+        Self(Ok(T::default()))
+    }
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Parsed<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = Box::<RawValue>::deserialize(deserializer)?;
+        Ok(Self(decode_set_fields(text.get())))
+    }
+}
+
+// === impl Metadata ===
 
 impl Metadata {
     /// Returns `NAMESPACE/NAME`.

@@ -4,7 +4,7 @@ use route_model::{Filters, Match, Policy, Target};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::translation::{Collection, Query, Result, Translation};
+use crate::translation::{Collection, Resource, Result, Translation};
 
 /// The policies that target an object, by namespace, kind in lower case, name and section.
 pub(crate) const TARGETS: Collection<(String, String, String, String), Attached> =
@@ -81,7 +81,7 @@ pub(crate) struct IngressDefaults {
 pub(crate) struct Service {
     pub(crate) namespace: String,
     pub(crate) name: String,
-    pub(crate) port: Value,
+    pub(crate) port: crate::services::PortReference,
 }
 
 /// The result of a [`PolicyRequest`].
@@ -135,10 +135,8 @@ pub(crate) fn names_a_policy(name: &str) -> bool {
 }
 
 /// Returns whether a policy exists.
-pub(crate) fn exists(translation: &mut Translation, namespace: &str, name: &str) -> bool {
-    !translation
-        .value(Query::object("haptic_routepolicies", &[namespace, name]).field(&["metadata", "name"]))
-        .is_null()
+pub(crate) fn exists(translation: &mut Translation, namespace: &str, name: &str) -> Result<bool> {
+    translation.exists(Resource::RoutePolicies, &[namespace, name])
 }
 
 /// Returns the policies that target an object, by section and then the oldest first.

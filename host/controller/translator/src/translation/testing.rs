@@ -1,13 +1,13 @@
 //! Runs the translator's functions in unit tests, in a unit that only records their calls.
 
-use haptic_model::translation::{Aborted, Action, Block, Lookup, TranslationHost};
-use serde::{Serialize, de::DeserializeOwned};
+mod host;
+
+use serde::Serialize;
 use serde_json::{Value, json};
 
+use self::host::RecordingHost;
 use super::Translation;
-
-/// The fuel of a unit in a render.
-const FUEL: u64 = 16_000_000;
+use crate::stages::UnitItem;
 
 /// A finished translation.
 #[derive(Default)]
@@ -25,24 +25,18 @@ pub(crate) struct Translated {
     pub(crate) spent: u64,
 }
 
-struct RecordingHost<'a> {
-    world: &'a Value,
-    translated: Translated,
-    /// The open blocks, each with the number of earlier calls.
-    blocks: Vec<(Block, usize)>,
-    has_failed: bool,
-}
-
 /// Runs a function. `world` has the results of its lookups, by `KIND NAME KEY… FIELD…`.
-pub(crate) fn translate<I: DeserializeOwned, O: Serialize>(
+pub(crate) fn translate<I: UnitItem, O: Serialize>(
     function: fn(&mut Translation, I) -> super::Result<O>,
     input: &Value,
     world: &Value,
 ) -> Translated {
     let mut sorted = input.clone();
     sorted.sort_all_objects();
-    let input = super::decode(&sorted.to_string()).expect("a valid input");
-    record(world, |translation| function(translation, input))
+    record(world, |translation| {
+        let input = I::read(translation, &sorted.to_string())?;
+        function(translation, input)
+    })
 }
 
 /// Runs a step of a function in such a world.
@@ -60,78 +54,16 @@ pub(crate) fn record<O: Serialize>(
     host.translated
 }
 
-// === impl RecordingHost ===
+/// Runs a function behind a snippet or a macro in such a world, and discards its declarations.
+#[cfg(feature = "fuzzing")]
+pub fn run_in_world(
+    function: &str,
+    input: &Value,
+    world: &Value,
+) -> Result<String, haptic_model::translation::TranslationError> {
+    use haptic_model::translation::Translator as _;
 
-impl<'a> RecordingHost<'a> {
-    fn new(world: &'a Value) -> Self {
-        Self {
-            world,
-            translated: Translated::default(),
-            blocks: Vec::new(),
-            has_failed: false,
-        }
-    }
-
-    fn check(&self) -> Result<(), Aborted> {
-        if self.has_failed { Err(Aborted) } else { Ok(()) }
-    }
-}
-
-impl TranslationHost for RecordingHost<'_> {
-    fn lookup(&mut self, lookup: &Lookup) -> Result<Value, Aborted> {
-        self.check()?;
-        let query = words(&json!([lookup.kind, lookup.name, lookup.key, lookup.path])).join(" ");
-        let mut result = self.world[&query].clone();
-        result.sort_all_objects();
-        self.translated.lookups.push(query);
-        Ok(result)
-    }
-
-    fn call(&mut self, function: &str, argument: Value, keywords: Value) -> Result<(), Aborted> {
-        self.check()?;
-        self.translated.calls.push(json!([function, argument, keywords]));
-        self.has_failed = function == "fail";
-        self.check()
-    }
-
-    fn perform(&mut self, action: Action<'_>) -> Result<(), Aborted> {
-        let Action::MapEntries { keys, mut keywords } = action else {
-            return self.call("perform", json!(action), Value::Null);
-        };
-
-        for (map, key) in keys {
-            keywords["key"] = json!(key);
-            self.call("map_entry", json!(map), keywords.clone())?;
-        }
-        Ok(())
-    }
-
-    fn spend(&mut self, steps: u64) -> Result<(), Aborted> {
-        self.translated.spent += steps;
-        self.has_failed |= self.translated.spent > FUEL;
-        self.check()
-    }
-
-    fn open(&mut self, block: Block) -> Result<(), Aborted> {
-        self.check()?;
-        self.blocks.push((block, self.translated.calls.len()));
-        Ok(())
-    }
-
-    fn close(&mut self) -> Result<bool, Aborted> {
-        let Translated { calls, fallback, .. } = &mut self.translated;
-        match self.blocks.pop().expect("a block is open") {
-            (Block::OnFailure, first) => fallback.extend(calls.drain(first..)),
-            (Block::Part { .. }, first) if self.has_failed => {
-                // Only the call of `fail` remains, as the part's finding.
-                calls.drain(first..calls.len().saturating_sub(1).max(first));
-                self.has_failed = false;
-                return Ok(false);
-            }
-            _ => {}
-        }
-        self.check().map(|()| true)
-    }
+    crate::BundledTranslator.run(function, &input.to_string(), &mut RecordingHost::new(world))
 }
 
 fn entries(calls: &[Value]) -> Vec<String> {
@@ -168,6 +100,10 @@ impl Translated {
     /// Returns those that hold only if the unit fails.
     pub(crate) fn fallback_entries(&self) -> Vec<String> {
         entries(&self.fallback)
+    }
+
+    pub(crate) fn reports(&self) -> Vec<&Value> {
+        self.calls("report").into_iter().map(|(report, _)| report).collect()
     }
 
     /// Returns the reasons of the findings.

@@ -14,25 +14,25 @@ macro_rules! backends {
                     "roundrobin, leastconn, random, first, source or uri",
                     "Selects the balancing algorithm. The default is `roundrobin`. `source` and `uri` use consistent \
                      hashing.",
-                ).basic().may_reload()),
+                ).may_reload()),
             }
             TimeoutServer(timeout_server: String) = "timeout-server" {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::new(
                     syntaxes::HAPROXY_TIME,
                     "Sets `timeout server` in the backend. Prefer `response-timeout`, which needs no reload.",
-                ).basic().may_reload()),
+                ).may_reload()),
             }
             TimeoutConnect(timeout_connect: String) = "timeout-connect" {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::new(
                     syntaxes::HAPROXY_TIME,
                     "Sets `timeout connect` in the backend. Prefer `connect-timeout`, which needs no reload.",
-                ).basic().may_reload()),
+                ).may_reload()),
             }
             RequestHeader(request_header: String) = "request-header" {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
-                key: Some(NativeKey::form(Form::Text, "Sets the request header `X-Haptic-Note`.").basic().may_reload()),
+                key: Some(NativeKey::form(Form::Text, "Sets the request header `X-Haptic-Note`.").may_reload()),
             }
             HashBy(hash_by: String) = "hash-by" {
                 access: None, scope: Policy, effect: Backend, url: Ignored, neutral: Empty, needs: [],
@@ -47,14 +47,14 @@ macro_rules! backends {
                     "http|https|h2c|h2|grpc|grpcs",
                     "http, https, h2c, h2, grpc or grpcs",
                     "Selects the protocol for the backends. The default follows `appProtocol`.",
-                ).basic()),
+                )),
             }
             BackendCaSecret(backend_ca_secret: String) = "backend-ca-secret" {
                 access: None, scope: Policy, effect: Backend, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::new(
                     syntaxes::OWN_SECRET,
                     "Verifies the backend's certificate and name with the Secret's `ca.crt`.",
-                ).basic().may_reload()),
+                ).may_reload()),
             }
             BackendCaKey(backend_ca_key: String) = "backend-ca-key" {
                 access: None, scope: Policy, effect: Backend, url: Ignored, neutral: Empty, needs: [],
@@ -65,7 +65,7 @@ macro_rules! backends {
                 key: Some(NativeKey::new(
                     syntaxes::OWN_SECRET,
                     "Presents the Secret's certificate to the backend.",
-                ).basic()),
+                )),
             }
             BackendClientOptional(backend_client_optional: bool) = "backend-client-optional" {
                 access: None, scope: Policy, effect: Backend, url: Ignored, neutral: Empty, needs: [],
@@ -78,21 +78,21 @@ macro_rules! backends {
                     "a DNS name",
                     "Sets the SNI name for the backend. A certificate that is verified must have this name. The \
                      default is `SERVICE.NAMESPACE.svc`, or the name of an ExternalName.",
-                ).basic()),
+                )),
             }
             BackendSkipTlsVerify(backend_skip_tls_verify: bool) = "backend-skip-tls-verify" {
                 access: None, scope: Policy, effect: Backend, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::form(
                     Form::Boolean,
                     "Accepts any certificate from an ExternalName Service, unless a CA is set.",
-                ).basic()),
+                )),
             }
             BackendSnippet(backend_snippet: String) = "backend-snippet" {
                 access: None, scope: Policy, effect: Backend, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::form(
                     Form::Lines,
                     "Adds HAProxy directives to the backend. Requires `templating.rawText: Allowed`.",
-                ).basic().may_reload()),
+                ).may_reload()),
             }
             BackendDirectives(backend_directives: String) = "backend-directives" {
                 access: None, scope: Policy, effect: Backend, url: Ignored, neutral: Empty, needs: [],
@@ -213,7 +213,7 @@ macro_rules! backends {
             }
             Check(check: bool) = "check" {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: None, needs: [],
-                key: Some(NativeKey::form(Form::Boolean, "Enables TCP health checks of the endpoints.").basic()),
+                key: Some(NativeKey::form(Form::Boolean, "Enables TCP health checks of the endpoints.")),
             }
             CheckPath(check_path: String) = "check-path" {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],

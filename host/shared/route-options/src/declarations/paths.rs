@@ -136,7 +136,7 @@ macro_rules! paths {
                 key: Some(NativeKey::new(
                     Syntax::TrueOrFalse,
                     "Redirects HTTP requests to HTTPS. The default is the setting `https_redirect`.",
-                ).basic()),
+                )),
             }
             HttpsRedirectCode(https_redirect_code: u64) = "https-redirect-code" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Number(308),
@@ -162,7 +162,7 @@ macro_rules! paths {
                     "false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?",
                     "false, or a header value such as max-age=31536000",
                     "Sets `Strict-Transport-Security` on HTTPS responses. The default is the setting `hsts`.",
-                ).basic()),
+                )),
             }
             HstsBehindProxy(hsts_behind_proxy: bool) = "hsts-behind-proxy" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Empty, needs: [],
@@ -173,7 +173,7 @@ macro_rules! paths {
                 key: Some(NativeKey::new(
                     Syntax::TrueOrFalse,
                     "Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`.",
-                ).basic().may_reload()),
+                ).may_reload()),
             }
             FixedResponseStatus(fixed_response_status: u16) = "fixed-response-status" {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],

@@ -58,7 +58,7 @@ async fn upgrade_that_would_interrupt_traffic_is_rejected_with_a_next_step() -> 
     let class = env.ingress_class();
     let installed = format!(
         "--set=controller.replicas=0,haproxy.replicas=0,haproxy.ports.http=80,webhook.enabled=false,\
-         nativeAnnotations=false,ingressClass.name={class},ingressClass.controller=haptic.rs/{class}"
+         ingressClass.name={class},ingressClass.controller=haptic.rs/{class}"
     );
     let command = [
         "upgrade",

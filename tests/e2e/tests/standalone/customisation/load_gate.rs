@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_e2e::{CONFIG, Haptic, RunOptions, Shop, binary, builds, eventually, ingress};
 use serde_json::json;
 
-use crate::{example::ADMIN, first_use::Directory};
+use crate::first_use::Directory;
 
 const NEEDED_VERSION: &str = "HAProxy 3.2";
 /// A loop in which one bad Service fails the whole render.
@@ -17,17 +17,21 @@ const WEIGHT: &str =
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test"]
 async fn a_change_that_would_close_a_served_route_is_rejected() -> Result<()> {
-    let shop = Shop::open_with_admin().await?;
-    let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    let shop = Shop::open().await?;
+    let without_library = shop.read(CONFIG)?;
+    shop.add_libraries(&["haproxytech"])?;
+    let allowed = [("haproxy.org/allow-list", "127.0.0.0/8")];
+    shop.apply("office", &[ingress("office", "office.test", "/", &allowed, "web")])?;
+    // This library redirects the shop's own host to HTTPS.
+    let haptic = Haptic::start(&shop, &builds(&["3.4"])[0], haptic_e2e::RunOptions::default())?;
+    shop.curl("office.test", "/").until(200).await;
     let plan = haptic.wait_until_deployed(None).await;
 
-    // Without this library, the password cannot be enforced.
-    shop.edit(CONFIG, "    - {name: annotations, bundled: true}\n", "")?;
-    haptic.wait_for_message(0, &["was rejected", "shop/admin"]).await;
+    // Without its library, the address list cannot be enforced.
+    shop.write(CONFIG, &without_library)?;
+    haptic.wait_for_message(0, &["was rejected", "shop/office"]).await;
 
-    let admin = shop.curl_tls("shop.localhost", "/admin");
-    assert_eq!(admin.send().await?.status, 401);
-    assert!(admin.arguments(&["--user", ADMIN]).send().await?.served_by().is_some());
+    assert!(shop.curl("office.test", "/").send().await?.served_by().is_some());
     assert_eq!(haptic.deployed_plan(), Some(plan));
     Ok(())
 }

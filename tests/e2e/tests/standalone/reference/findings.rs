@@ -16,7 +16,7 @@ use crate::product::{
 };
 
 /// The CamelCase texts in the sources of findings that are not codes.
-const OTHER_WORDS: [&str; 10] = [
+const OTHER_WORDS: [&str; 8] = [
     "ConfigMap",
     "DaemonSet",
     "DenyNew",
@@ -24,9 +24,7 @@ const OTHER_WORDS: [&str; 10] = [
     "GatewayClass",
     "IngressClass",
     "ListenerSet",
-    "MissingValue",
     "RoutePolicy",
-    "VerifiedServer",
 ];
 
 #[test]

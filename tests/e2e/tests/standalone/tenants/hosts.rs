@@ -125,7 +125,8 @@ async fn isolation_starts_only_with_the_values_that_keep_the_traffic() -> Result
 
     shop.configure(&json!({ "shared_hosts": { "pay.test": ["rival", "shop"] }, "hsts": "max-age=7" }))?;
     haptic_e2e::eventually("the new configuration", async || {
-        haptic.config().ok()?.find("max-age=7")
+        let response = shop.curl_tls("pay.test", "/").send().await.ok()?;
+        (response.header("strict-transport-security") == Some("max-age=7")).then_some(())
     })
     .await;
     assert_eq!(outcome(&shop, "pay.test", "/").await, "web");

@@ -127,7 +127,7 @@ async fn other_formats(haproxy: HaproxyBuild) -> Result<()> {
         shop.address(1)
     );
     assert!(
-        line.starts_with(&start) && line.ends_with(r#":9001 x_note="a\" status=1""#),
+        line.starts_with(&start) && line.ends_with(r#":9001 checks=- checks_us=0 x_note="a\" status=1""#),
         "{line}"
     );
 

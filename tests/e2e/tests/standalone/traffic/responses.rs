@@ -87,7 +87,7 @@ async fn redirects(haproxy: HaproxyBuild) -> Result<()> {
 
     shop.apply("bad", &[site("bad", &[("haptic.rs/hsts", "max-age=1\r\nX-Forged: 1")])])?;
     haptic
-        .wait_for_message(0, &["shop/bad", "annotation haptic.rs/hsts is not valid"])
+        .wait_for_message(0, &["shop/bad", "annotation haptic.rs/hsts has the invalid value"])
         .await;
     Ok(())
 }

@@ -31,7 +31,7 @@ async fn shows_a_rejected_object_with_its_location_until_it_is_fixed() -> Result
     let text = eventually("the rejected object", async || browser.text(BAD).await.ok()).await;
     for expected in [
         "Ingress shop/bad",
-        "annotation haptic.rs/backend-protocol is not valid",
+        "annotation haptic.rs/backend-protocol has the invalid value",
         "InvalidValue",
         "ingress.yaml:",
         "fix or remove the annotation",

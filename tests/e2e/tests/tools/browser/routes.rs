@@ -70,7 +70,7 @@ const ROWS: [(&str, &[&str]); 16] = [
     ("locked.localhost", &["closed", "responds with 403", "nobody"]),
     (
         "skipped dice.localhost",
-        &["Ingress shop/dice", "haptic.rs/backend-protocol is not valid"],
+        &["Ingress shop/dice", "haptic.rs/backend-protocol has the invalid value"],
     ),
     ("skipped shop/late", &["shop.localhost", "RouteConflict"]),
     ("onerror", &["skipped", MARKUP]),

@@ -26,7 +26,7 @@ struct Controller {
 }
 
 impl Controller {
-    /// Starts with one open Ingress and one that needs the library `annotations`.
+    /// Starts with one open Ingress and one that needs the library `haproxytech`.
     fn new(spec: Value) -> Self {
         let mut controller = Self {
             gate: LoadContext {
@@ -42,7 +42,7 @@ impl Controller {
         }));
         controller.add(&service("web"));
         controller.add(&ingress("open", json!({})));
-        controller.add(&ingress("office", json!({ "haptic.rs/allow-list": "192.0.2.0/24" })));
+        controller.add(&ingress("office", json!({ "haproxy.org/allow-list": "192.0.2.0/24" })));
         controller.load(spec).unwrap();
         controller.deploy();
         controller
@@ -150,18 +150,18 @@ fn blamed(result: Result<(), Vec<Finding>>) -> Vec<String> {
 
 #[test]
 fn closing_a_served_route_is_rejected() {
-    let mut controller = Controller::new(library("annotations"));
+    let mut controller = Controller::new(library("haproxytech"));
     assert_eq!(blamed(controller.load(library("ingress"))), ["office"]);
 }
 
 #[test]
 fn a_default_that_cannot_be_enforced_is_rejected_but_one_that_denies_everybody_is_not() {
     let with_default = |name: &str, value: &str| {
-        let mut spec = library("annotations");
+        let mut spec = library("haproxytech");
         spec["extraContext"] = json!({ "default_annotations": { name: value } });
         spec
     };
-    let mut controller = Controller::new(library("annotations"));
+    let mut controller = Controller::new(library("haproxytech"));
     assert_eq!(
         blamed(controller.load(with_default("haptic.rs/basic-auth-secret", "shop/missing"))),
         ["office", "open"]
@@ -184,7 +184,7 @@ fn a_route_that_is_closed_already_blocks_no_change() {
     let mut controller = Controller::new(library("ingress"));
     controller.add(&ingress(
         "not-yet-deployed",
-        json!({ "haptic.rs/allow-list": "192.0.2.0/24" }),
+        json!({ "haproxy.org/allow-list": "192.0.2.0/24" }),
     ));
     assert_eq!(controller.load(checking_services("ingress", "", true)), Ok(()));
 }
@@ -192,17 +192,17 @@ fn a_route_that_is_closed_already_blocks_no_change() {
 #[test]
 fn a_rollback_is_accepted_until_a_pod_has_served_the_route() {
     let mut controller = Controller::new(library("ingress"));
-    controller.load(library("annotations")).unwrap();
+    controller.load(library("haproxytech")).unwrap();
     assert_eq!(controller.load(library("ingress")), Ok(()));
 
-    controller.load(library("annotations")).unwrap();
+    controller.load(library("haproxytech")).unwrap();
     controller.deploy();
     assert_eq!(blamed(controller.load(library("ingress"))), ["office"]);
 }
 
 #[test]
 fn a_repair_may_skip_only_the_object_that_breaks_the_active_configuration() {
-    let mut controller = Controller::new(checking_services("annotations", FAILS_FOR_ODD, false));
+    let mut controller = Controller::new(checking_services("haproxytech", FAILS_FOR_ODD, false));
     controller.add(&service("odd"));
 
     assert_eq!(
@@ -210,20 +210,20 @@ fn a_repair_may_skip_only_the_object_that_breaks_the_active_configuration() {
         ["office"]
     );
     assert_eq!(
-        blamed(controller.load(checking_services("annotations", "{{ fail('all') }}", true))),
+        blamed(controller.load(checking_services("haproxytech", "{{ fail('all') }}", true))),
         ["web"]
     );
     assert_eq!(
-        controller.load(checking_services("annotations", FAILS_FOR_ODD, true)),
+        controller.load(checking_services("haproxytech", FAILS_FOR_ODD, true)),
         Ok(())
     );
 }
 
 #[test]
 fn a_warning_does_not_end_the_protection_of_an_object() {
-    let mut controller = Controller::new(checking_services("annotations", "{{ warn('look') }}", true));
+    let mut controller = Controller::new(checking_services("haproxytech", "{{ warn('look') }}", true));
     assert_eq!(
-        blamed(controller.load(checking_services("annotations", "{{ fail('all') }}", true))),
+        blamed(controller.load(checking_services("haproxytech", "{{ fail('all') }}", true))),
         ["web"]
     );
 }

@@ -37,6 +37,10 @@ pub(super) fn names(values: &Value) -> Vec<&str> {
         }
     }
 
+    // The chart names this library, because it derives permissions from its watches.
+    if names.contains(&"routing") && !names.contains(&"ingress") && !is_referenced(values, "ingress") {
+        names.push("ingress");
+    }
     if is_set(&values["haproxy"]["tcpServices"]) && !names.contains(&"tcp") {
         names.push("tcp");
     }
@@ -49,7 +53,7 @@ pub(super) fn names(values: &Value) -> Vec<&str> {
 /// Returns the libraries for annotations and Gateway API, which load after the listed ones.
 fn implied_names(values: &Value) -> Vec<&str> {
     let mut names: Vec<&str> = Vec::new();
-    if lists_annotations(values) || has_native_annotations(values) {
+    if lists_annotations(values) || implies_annotations(values) {
         names.extend(ANNOTATIONS);
         names.extend(VOCABULARIES.into_iter().filter(|name| is_listed(values, name)));
     }
@@ -74,24 +78,14 @@ pub(super) fn lists_annotations(values: &Value) -> bool {
     names.any(|name| name != "routing" && is_listed(values, name))
 }
 
-/// Returns the value `nativeAnnotations`, or its default.
-fn has_native_annotations(values: &Value) -> bool {
-    if let Some(is_enabled) = values["nativeAnnotations"].as_bool() {
-        return is_enabled;
-    }
+/// Returns whether the native annotations follow `ingress`. Beside a reference to one of them, the loader adds the others.
+fn implies_annotations(values: &Value) -> bool {
+    let has_reference = ANNOTATIONS.into_iter().any(|name| is_referenced(values, name));
+    !has_reference && is_listed(values, "base") && is_listed(values, "ingress")
+}
 
-    // A custom main template may not call their hooks.
-    let config = &values[SPEC_KEY];
-    if is_set(&config["haproxyConfig"]) {
-        return false;
-    }
-
-    let mut referenced = items(&config["libraryRefs"]).filter_map(|reference| reference["name"].as_str());
-    if referenced.any(|name| ANNOTATIONS.contains(&name)) {
-        return false;
-    }
-
-    is_listed(values, "base") && is_listed(values, "ingress")
+fn is_referenced(values: &Value, library: &str) -> bool {
+    items(&values[SPEC_KEY]["libraryRefs"]).any(|reference| reference["name"] == library)
 }
 
 pub(super) fn add_references(spec: &mut Value, libraries: &[&str]) {
@@ -102,7 +96,8 @@ pub(super) fn add_references(spec: &mut Value, libraries: &[&str]) {
 /// Watches the ConfigMaps with address lists, unless the library `gateway` or the configuration does.
 pub(super) fn add_config_map_watch(spec: &mut Value, libraries: &[&str]) {
     let given = &spec["watchedResources"];
-    let is_needed = libraries.contains(&"annotations") && libraries.contains(&"ssl");
+    let has_options = libraries.contains(&"ingress") || libraries.contains(&"annotations");
+    let is_needed = has_options && libraries.contains(&"ssl");
     if !is_needed || libraries.contains(&"gateway") || is_set(&given["configmaps"]) {
         return;
     }

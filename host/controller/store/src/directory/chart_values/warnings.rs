@@ -147,9 +147,9 @@ impl<'a> Checker<'a> {
             self.check_type("libraries", name, &json!("base"));
         }
 
-        if values["nativeAnnotations"] == false && lists_annotations(values) {
-            let problem = "has no effect, because a listed library includes the native annotations";
-            self.report("nativeAnnotations", problem, "remove one of them; Helm rejects this");
+        if values["nativeAnnotations"] == false {
+            let problem = "has no effect, because `ingress` always loads the native annotations";
+            self.report("nativeAnnotations", problem, "remove it");
         }
         if is_listed(values, "gateway") && values["gateway"]["enabled"] != true {
             let problem = "lists `gateway`, which Helm rejects";
@@ -167,8 +167,7 @@ impl<'a> Checker<'a> {
         }
 
         for (path, required) in [
-            ("nativeAnnotations", &["base", "ingress"][..]),
-            ("gateway.enabled", &["base", "ssl", "ingress"]),
+            ("gateway.enabled", &["base", "ssl", "ingress"][..]),
             ("haproxy.tcpServices", &["ingress"]),
             ("haproxy.http3.enabled", &["ssl"]),
         ] {

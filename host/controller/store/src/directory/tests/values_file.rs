@@ -22,7 +22,7 @@ fn names(list: &Value) -> String {
 
 #[test]
 fn the_default_libraries_include_the_native_annotations() {
-    for values in ["libraries: [base, ssl, ingress]\n", "{}\n"] {
+    for values in ["libraries: [base, ssl, ingress]\n", "{}\n", "nativeAnnotations: true\n"] {
         let mut directory = Directory::new();
         directory.write(VALUES_FILE, values);
         let scan = directory.source.scan();
@@ -77,6 +77,7 @@ fn each_value_that_is_ignored_or_that_helm_rejects_is_named() {
         (json!({ "haproxy": { "ports": { "htp": 80 } } }), "haproxy.ports.htp"),
         (json!({ "libraries": ["base", "annotations"] }), "libraries"),
         (json!({ "libraries": "base" }), "libraries"),
+        (json!({ "nativeAnnotations": false }), "nativeAnnotations"),
         (json!({ "plugins": { "policy": { "spec": {} } } }), "plugins.policy"),
         (
             json!({ "plugins": { "maps": { "enabled": true, "validator": [] } } }),

@@ -1,6 +1,7 @@
 //! The certificates of listeners, and the names that each one serves.
 
-use crate::translation::{Certificate, Collection, Query, Reason, Result, Translation};
+use crate::secrets::{Certificate, declare_certificate};
+use crate::translation::{Collection, Reason, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +27,7 @@ const CERTIFIED_NAMES: Collection<(String, String), bool> = Collection::new("_ga
 pub(crate) const MAX_EXCLUSIONS: usize = 100;
 
 /// A usable certificate of a listener.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct KeyPair {
     /// The field that refers to the Secret, and its namespace and name.
     secret: [String; 3],
@@ -69,9 +70,10 @@ impl KeyPair {
         self.names.iter().map(String::as_str).filter(is_host)
     }
 
-    pub(crate) fn declaration(&self) -> Query {
+    /// Declares the certificate in the current unit too.
+    pub(crate) fn declare(&self, translation: &mut Translation) -> Result<()> {
         let [field, namespace, name] = &self.secret;
-        Query::certificate(field, namespace, name)
+        declare_certificate(translation, field, namespace, name).map(drop)
     }
 }
 
@@ -111,8 +113,8 @@ impl ObjectListeners<'_> {
         for (listener, port, report, secrets) in terminating_listeners {
             let mut loaded = Vec::new();
             for secret in secrets {
-                let found: Option<Certificate> =
-                    translation.get(Query::certificate(&secret[0], &secret[1], &secret[2]))?;
+                let [field, namespace, name] = &secret;
+                let found = declare_certificate(translation, field, namespace, name)?;
                 loaded.extend(found.map(|Certificate { path, names }| KeyPair { secret, path, names }));
             }
             // A listener on the shared port needs no certificate, because the Ingresses' default one applies.
@@ -181,12 +183,7 @@ impl ObjectListeners<'_> {
                 .iter()
                 .filter(|name| self.host_conflicts.is_some() && name.starts_with('*'))
             {
-                gateway_hosts.extend(tenants::sets::own_hosts(
-                    translation,
-                    self.id,
-                    &listener.port,
-                    wildcard,
-                )?);
+                gateway_hosts.extend(tenants::sets::own_hosts(translation, self.id, port.number, wildcard)?);
             }
             let own = served
                 .iter()
@@ -201,7 +198,7 @@ impl ObjectListeners<'_> {
             }
             // A wildcard in a crt-list covers one label, so deeper names depend on the default certificate.
             if index == 0 && (host.is_empty() || host.starts_with("*.")) {
-                let key = (self.id, &listener.port, mode, u8::from(!host.is_empty()));
+                let key = (self.id, port.number, mode, u8::from(!host.is_empty()));
                 DEFAULT_CERTIFICATES.emit(translation, key, path);
             }
         }

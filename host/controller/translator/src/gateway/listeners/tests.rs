@@ -1,11 +1,12 @@
 use crate::{
-    gateway::{claims, class, objects::GatewayInput, ports, tests},
+    gateway::{claims, class, ports, services, tests},
+    stages::UnitItem,
     translation::{Result, Translation, testing::Translated},
 };
 use serde_json::{Value, json};
 
 /// Runs a stage, and adds what it has emitted to the results of later lookups.
-fn run(world: &mut Value, function: fn(&mut Translation, GatewayInput) -> Result<()>, item: &Value) -> Translated {
+fn run<I: UnitItem>(world: &mut Value, function: fn(&mut Translation, I) -> Result<()>, item: &Value) -> Translated {
     let translated = tests::run(function, item, world);
     translated.publish(world);
     translated
@@ -30,7 +31,7 @@ fn with_gateway(addresses: &[&str]) -> Value {
 
 #[test]
 fn assigning_ports_reads_as_much_for_any_number_of_listener_sets() {
-    let bytes_read = |sets: usize| {
+    let lookups = |sets: usize| {
         let mut world = with_gateway(&[]);
         for number in 0..sets {
             let listener =
@@ -43,15 +44,33 @@ fn assigning_ports_reads_as_much_for_any_number_of_listener_sets() {
             .as_array_mut()
             .expect("the sets have emitted keys")
             .dedup();
+
+        // Reading any request but the oldest fails the unit.
+        for prefix in ["", " edge/main", " edge/main 81"] {
+            let requests = world[format!("collected _gateway-set-port-requests{prefix}")].as_array_mut();
+            requests.expect("the sets have emitted requests")[1..].fill(json!("unreadable"));
+        }
+
         let ports = run(&mut world, ports::bind_own, &Value::Null);
         assert_eq!(ports.emitted("gateway-bindings").len(), 2);
-        ports
-            .lookups
-            .iter()
-            .map(|lookup| world[lookup].to_string().len())
-            .sum::<usize>()
+        ports.lookups
     };
-    assert_eq!(bytes_read(1), bytes_read(50));
+    assert_eq!(lookups(1), lookups(50));
+}
+
+#[test]
+fn assigning_pod_ports_reads_only_the_services_of_gateways() {
+    let mut world = with_gateway(&[]);
+    world["setting gateway_ports"] = json!({ "first": 9000, "count": 2 });
+    for (name, target) in [("gw-deleted", 9000), ("web", 9001)] {
+        let service = object(name, &json!({ "ports": [{ "port": 80, "targetPort": target }] }));
+        run(&mut world, services::publish_existing, &service);
+    }
+
+    let ports = run(&mut world, ports::bind_pod, &Value::Null);
+
+    assert_eq!(ports.emitted("gateway-bindings")[0]["bind_port"], 9001);
+    assert!(!ports.lookups.iter().any(|lookup| lookup.starts_with("object")));
 }
 
 #[test]
@@ -70,10 +89,12 @@ fn a_class_reports_a_supported_version_only_from_the_crds() {
         (Some("v1.7.0"), "True"),
         (Some("v1.60.0"), "False"),
     ] {
-        let metadata =
-            version.map(|version| json!({ "annotations": { "gateway.networking.k8s.io/bundle-version": version } }));
-        let mut world =
-            json!({ "object customresourcedefinitions gateways.gateway.networking.k8s.io metadata": metadata });
+        let mut world = json!({});
+        if let Some(version) = version {
+            world["object customresourcedefinitions gateways.gateway.networking.k8s.io metadata"] =
+                json!({ "annotations": { "gateway.networking.k8s.io/bundle-version": version } });
+        }
+
         let class = run(&mut world, class::accept, &object("haptic", &json!({})));
         assert_eq!(class.status("rendered")["conditions"][1]["status"], expected);
     }

@@ -118,7 +118,7 @@ impl ObjectListeners<'_> {
         }
         if family == Some(ProtocolFamily::Tls)
             && report.overlap.is_none()
-            && self.overlaps_other_object(translation, listener)?
+            && self.overlaps_other_object(translation, listener, port.number)?
         {
             let message = format!("the host name overlaps with that of another listener of Gateway {id}");
             report.overlap = Some(Problem(Reason::OverlappingHostnames, message));
@@ -144,8 +144,8 @@ impl ObjectListeners<'_> {
     }
 
     /// Returns whether the Gateway or a ListenerSet has a wider or a narrower host name on the listener's port.
-    fn overlaps_other_object(&self, translation: &mut Translation, listener: &Listener) -> Result<bool> {
-        let mut overlaps = WIDER_NAMES.contains(translation, (self.id, &listener.port, &listener.hostname));
+    fn overlaps_other_object(&self, translation: &mut Translation, listener: &Listener, port: u64) -> Result<bool> {
+        let mut overlaps = WIDER_NAMES.count_keys(translation, (self.id, port, &listener.hostname))? > 0;
         for wider in wider_hosts(&listener.hostname) {
             overlaps |= self.find_owner(translation, listener, &wider)?.is_some();
         }

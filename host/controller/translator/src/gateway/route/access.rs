@@ -1,14 +1,20 @@
 //! The access control of a route: the operator's default, and annotations that haptic cannot enforce on it.
 
 use crate::translation::{
-    Finding, Query, Reason, Result, Translation, controller_key_name,
+    Finding, Reason, Result, Translation, controller_key_name,
     policies::{CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION},
+    settings::{DEFAULT_ANNOTATIONS, UnenforcedAccess},
     to_text,
 };
 use route_model::{AddressAction as Verdict, Policy};
 use serde_json::{Map, Value};
 
-use super::{Route, RouteScope, parents::Attachment, problems::RouteProblems};
+use super::{
+    Route, RouteScope,
+    objects::{BackendReference, ParsedFilter},
+    parents::Attachment,
+    problems::RouteProblems,
+};
 use crate::closing::{ClosedRequests, close_route};
 use crate::{
     annotations::{
@@ -55,7 +61,7 @@ impl Route<'_> {
         attachments: &[Attachment],
         problems: &mut RouteProblems,
     ) -> Result<RouteAccess> {
-        let closes = self.settings.unenforced_access_control != "serve";
+        let closes = self.settings.unenforced_access_control == UnenforcedAccess::Close;
         let is_http = self.rule_kind() != RouteKind::Stream;
         let default_auth = self
             .metadata
@@ -109,10 +115,10 @@ impl Route<'_> {
                 hint,
             ));
         }
-        let restricts_access = |filter: &Value| filter["type"] == "ExtensionRef" || filter["type"] == "ExternalAuth";
+
         let has_policies =
             access.has_default_checks || !self.policies.is_empty() || !self.inheritance.policies.is_empty();
-        if access.is_closed || has_policies || self.filters().any(restricts_access) {
+        if access.is_closed || has_policies || self.spec.filters().any(ParsedFilter::may_restrict_access) {
             translation.on_failure(|translation| {
                 self.close_hosts(translation, attachments);
                 Ok(())
@@ -132,7 +138,7 @@ impl Route<'_> {
         }
         let Some(default) = DEFAULT_ACCESS.first(translation, (with_auth.to_string(),))? else {
             // The unit that reads the default has failed.
-            let given: Map<String, Value> = translation.get(Query::setting("default_annotations"))?;
+            let given = DEFAULT_ANNOTATIONS.get(translation)?;
             let closed = !restrictions(&given).is_empty();
             return Ok(DefaultAccess {
                 closed,
@@ -191,7 +197,7 @@ impl RouteScope<'_> {
     pub(crate) fn find_unenforced(
         &self,
         translation: &mut Translation,
-        backend: Option<&Value>,
+        backend: Option<&BackendReference>,
         protection: Protection,
     ) -> Result<Option<String>> {
         let mut keys = UnenforcedKeys::default();
@@ -213,7 +219,7 @@ impl RouteScope<'_> {
         if labels.is_empty() {
             return Ok(None);
         }
-        if self.route.settings.unenforced_access_control == "serve" {
+        if self.route.settings.unenforced_access_control == UnenforcedAccess::Serve {
             keys.report(translation, protection)?;
             return Ok(None);
         }

@@ -1,10 +1,10 @@
 //! The references of a route to its backends. Routes share a backend if it has the same key.
 
-use crate::translation::{Collection, Finding, Query, Reason, Result, Translation, parse, to_text};
+use crate::translation::{Collection, Finding, Reason, Resource, Result, Translation, parse, without_nulls};
 use route_model::text;
 use serde_json::Value;
 
-use super::{Route, RouteScope};
+use super::{Route, RouteScope, objects::BackendReference};
 use crate::annotations::unenforced::UnenforcedKeys;
 use crate::backends::{
     Backend, BackendKind, GatewayUse, OUTAGES, RENDERED_BACKENDS,
@@ -12,11 +12,11 @@ use crate::backends::{
 };
 use crate::gateway::{
     conditions::Problem,
-    objects::{Reference, items, read},
     permissions::Referrer,
     policies::{BackendTlsPolicy, TLS_POLICIES, TLS_POLICY_USERS},
     rule::RouteKind,
 };
+use crate::services::{PortReference, ServiceSpec};
 
 /// A namespace, a Service, a port, a protocol, the Secret of a client certificate, the retries and a backend name.
 type BackendKey = (String, String, u64, String, String, String, String);
@@ -28,13 +28,18 @@ const APP_PROTOCOLS: [&str; 10] = [
     "http", "https", "http2", "h2c", "ws", "wss", "grpc", "grpcs", "grpc-web", "tcp",
 ];
 
+/// A port of a Service that a route may use.
+struct UsablePort {
+    number: u64,
+    name: String,
+}
+
 /// Declares the backend with this key.
-pub(crate) fn declare(translation: &mut Translation, key: Value) -> Result<()> {
-    let key: BackendKey = parse(&key)?;
+pub(crate) fn declare(translation: &mut Translation, key: BackendKey) -> Result<()> {
     let (namespace, service, port, protocol, client, retry, name) = key.clone();
     let is_http = matches!(protocol.as_str(), "http" | "grpc");
-    let settings = match BACKENDS.find(translation, &key) {
-        Some(variant) if variant.is_object() => parse(&variant)?,
+    let settings = match BACKENDS.first(translation, &key)? {
+        Some(variant) if variant.is_object() => parse(&without_nulls(variant))?,
         _ => Backend {
             balance: Some(if is_http { "roundrobin" } else { "leastconn" }.to_owned()),
             ..Backend::default()
@@ -87,24 +92,22 @@ impl RouteScope<'_> {
     pub(crate) fn resolve(
         &mut self,
         translation: &mut Translation,
-        reference: &Value,
+        reference: &BackendReference,
         retry: &str,
         variant: Option<Value>,
     ) -> Result<(Option<String>, Option<Problem>)> {
-        let reference: Reference = read("a reference to a backend", reference)?;
         let namespace = reference.namespace_or(&self.route.metadata.namespace);
         let service = &reference.name;
-        let context = self.group.first().map(|attachment| &attachment.context);
-        let has_policy = context.is_some() && !TLS_POLICIES.keys(translation, (namespace, service))?.is_empty();
-        let port_name = match self.route.check_backend_reference(translation, &reference, namespace) {
-            Ok(name) => name,
+        let port = match self.route.check_backend_reference(translation, reference)? {
+            Ok(port) => port,
             Err(problem) => return Ok((None, Some(problem))),
         };
-        let Some(context) = context else {
+        let Some(context) = self.group.first().map(|attachment| &attachment.context) else {
             return Ok((None, None));
         };
+
         // The access log splits the name at `_`. The part for the name of an Ingress stays empty.
-        let mut name = format!("{namespace}__{service}_{}", reference.port);
+        let mut name = format!("{namespace}__{service}_{}", port.number);
         if context.protocol != "http" {
             name.extend([":", context.protocol]);
         }
@@ -112,10 +115,11 @@ impl RouteScope<'_> {
             let settings = variant.as_ref().map_or_default(Value::to_string);
             name.extend([":", &text::digest(&format!("{} {retry}{settings}", context.client), 24)]);
         }
+
         let key = (
             namespace,
             service,
-            &reference.port,
+            port.number,
             context.protocol,
             &context.client,
             retry,
@@ -123,11 +127,11 @@ impl RouteScope<'_> {
         );
         BACKENDS.emit(translation, key, &variant.unwrap_or(true.into()));
         self.used.backends.insert(name.clone());
-        if !has_policy {
+        if TLS_POLICIES.count(translation, (namespace, service))? == 0 {
             return Ok((Some(name), None));
         }
 
-        let policy = BackendTlsPolicy::for_port(translation, namespace, service, &port_name)?;
+        let policy = BackendTlsPolicy::for_port(translation, namespace, service, &port.name)?;
         if context.protocol == "tcp" {
             if let Some(policy) = policy.filter(|_| self.route.kind == "TCPRoute") {
                 report_unused_policy(translation, namespace, &policy);
@@ -147,79 +151,90 @@ impl RouteScope<'_> {
 
 impl Route<'_> {
     /// Returns the keys with which the Service of a backend asks for access control.
-    pub(super) fn service_keys(&self, translation: &mut Translation, backend: &Value) -> Result<UnenforcedKeys> {
-        let reference: Reference = read("a reference to a backend", backend)?;
+    pub(super) fn service_keys(
+        &self,
+        translation: &mut Translation,
+        reference: &BackendReference,
+    ) -> Result<UnenforcedKeys> {
         let namespace = reference.namespace_or(&self.metadata.namespace);
         let keys = UnenforcedKeys::find_on_service(translation, self.kind, namespace, &reference.name)?;
-        if !keys.is_empty()
-            && self
-                .check_backend_reference(translation, &reference, namespace)
-                .is_err()
-        {
+        if !keys.is_empty() && self.check_backend_reference(translation, reference)?.is_err() {
             return Ok(UnenforcedKeys::default());
         }
         Ok(keys)
     }
 
-    /// Checks that the route may use the referenced Service port, and returns the port's name.
+    /// Checks that the route may use the referenced Service port.
     fn check_backend_reference(
         &self,
         translation: &mut Translation,
-        reference: &Reference,
-        namespace: &str,
-    ) -> std::result::Result<String, Problem> {
+        reference: &BackendReference,
+    ) -> Result<std::result::Result<UsablePort, Problem>> {
+        let namespace = reference.namespace_or(&self.metadata.namespace);
         let name = &reference.name;
-        if !reference.is_core() || reference.kind_or("Service") != "Service" {
-            return Err(Problem(
-                Reason::InvalidKind,
-                format!("the backend {name} is not a Service; refer to a Service"),
-            ));
+        if !reference.is_service() {
+            let message = format!("the backend {name} is not a Service; refer to a Service");
+            return Ok(Err(Problem(Reason::InvalidKind, message)));
         }
-        Referrer {
+
+        let referrer = Referrer {
             kind: self.kind,
             namespace: &self.metadata.namespace,
-        }
-        .check_grant(translation, "Service", namespace, name)?;
-        let spec = translation.value(Query::object("services", &[namespace, name]).field(&["spec"]));
-        let is_referenced =
-            |port: &&Value| port["port"] == reference.port && port["protocol"] != "UDP" && port["protocol"] != "SCTP";
-        let (reason, problem) = match items(&spec["ports"]).iter().find(is_referenced) {
-            _ if spec.is_null() => (
-                Reason::BackendNotFound,
-                "does not exist; create it or fix the reference".to_owned(),
-            ),
-            _ if spec["type"] == "ExternalName" && self.rule_kind() == RouteKind::Stream => (
-                Reason::InvalidKind,
-                "is an ExternalName, which works only for HTTP; use a Service with endpoints".into(),
-            ),
-            None if spec["type"] == "ExternalName" && matches!(reference.port.as_u64(), Some(1..=65_535)) => {
-                return Ok(String::new());
-            }
-            None => {
-                let is_given = !reference.port.is_null() && reference.port != 0;
-                let port = if is_given {
-                    to_text(&reference.port)
-                } else {
-                    "in the reference".to_owned()
-                };
-                (
-                    Reason::BackendNotFound,
-                    format!("has no TCP port {port}; use one of its ports"),
-                )
-            }
-            Some(port) => {
-                let protocol = port["appProtocol"].as_str().unwrap_or_default();
-                let lower = protocol.to_ascii_lowercase();
-                let is_known = APP_PROTOCOLS.contains(&lower.strip_prefix("kubernetes.io/").unwrap_or(&lower));
-                if protocol.is_empty() || is_known || self.rule_kind() == RouteKind::Stream {
-                    return Ok(port["name"].as_str().unwrap_or_default().to_owned());
-                }
-                (
-                    Reason::UnsupportedProtocol,
-                    format!("has the appProtocol {protocol}; use http, https or kubernetes.io/h2c"),
-                )
-            }
         };
-        Err(Problem(reason, format!("Service {namespace}/{name} {problem}")))
+        if let Err(problem) = referrer.check_grant(translation, "Service", namespace, name) {
+            return Ok(Err(problem));
+        }
+
+        let port = match translation.spec(Resource::Services, &[namespace, name])? {
+            Some(spec) => self.find_port(&spec, &reference.port),
+            None => Err(Problem::new(
+                Reason::BackendNotFound,
+                "does not exist; create it or fix the reference",
+            )),
+        };
+        Ok(port.map_err(|Problem(reason, problem)| Problem(reason, format!("Service {namespace}/{name} {problem}"))))
     }
+
+    /// Finds a port of a Service. The message of the problem lacks the Service as its subject.
+    fn find_port(&self, spec: &ServiceSpec, wanted: &PortReference) -> std::result::Result<UsablePort, Problem> {
+        let is_stream = self.rule_kind() == RouteKind::Stream;
+        if spec.is_external() && is_stream {
+            let message = "is an ExternalName, which works only for HTTP; use a Service with endpoints";
+            return Err(Problem::new(Reason::InvalidKind, message));
+        }
+
+        let number = match wanted {
+            PortReference::Missing | PortReference::Number(0) => return Err(missing_port(&"in the reference")),
+            PortReference::Number(number) => u64::try_from(*number).map_err(|_| missing_port(wanted))?,
+            PortReference::Name(_) => return Err(missing_port(wanted)),
+        };
+        let Some(port) = spec.tcp_ports().find(|port| port.is(wanted)) else {
+            if spec.is_external() && number <= 65_535 {
+                return Ok(UsablePort {
+                    number,
+                    name: String::new(),
+                });
+            }
+            return Err(missing_port(wanted));
+        };
+
+        let protocol = port.app_protocol.as_deref().unwrap_or_default();
+        let lower = protocol.to_ascii_lowercase();
+        let is_known = APP_PROTOCOLS.contains(&lower.strip_prefix("kubernetes.io/").unwrap_or(&lower));
+        if !protocol.is_empty() && !is_known && !is_stream {
+            let message = format!("has the appProtocol {protocol}; use http, https or kubernetes.io/h2c");
+            return Err(Problem(Reason::UnsupportedProtocol, message));
+        }
+        Ok(UsablePort {
+            number,
+            name: port.name.clone(),
+        })
+    }
+}
+
+fn missing_port(port: &impl std::fmt::Display) -> Problem {
+    Problem(
+        Reason::BackendNotFound,
+        format!("has no TCP port {port}; use one of its ports"),
+    )
 }

@@ -17,7 +17,7 @@ use crate::gateway::permissions::with_wildcards;
 const COVERED: Collection<(String, String, String), bool> = Collection::new("_gateway-covered-callbacks");
 
 /// The redirect path of a login on one host.
-#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Callback {
     listener: String,
     login: String,

@@ -4,25 +4,33 @@
 //! Each step is more exact and costs more than the one before, which holds if it fails too.
 
 use route_model::{CLOSED_BACKEND, Match, Target, text};
-use serde_json::{Value, json};
+use serde::{Deserialize, de::DeserializeOwned};
 
-use super::{Attachment, Route, RouteAccess, RouteProblems, RouteScope, UsedReferences};
+use super::{
+    Attachment, Route, RouteAccess, RouteInput, RouteProblems, RouteScope, UsedReferences,
+    objects::{ParsedFilter, ParsedRule, readable},
+};
 use crate::{
     closing::{ClosedRequests, close_route},
     entries::Encoder,
-    gateway::{
-        listeners::PARENTS,
-        objects::{GatewayInput, items},
-        rule,
-    },
-    translation::{Finding, Query, Reason, Result, Translation, non_empty, policies::attached},
+    gateway::{listeners::PARENTS, objects::or_default, rule},
+    translation::{Finding, Parsed, Reason, Result, Translation, policies::attached},
 };
+
+/// The fields that identify a parent. One of the wrong type counts as not set.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ParentName {
+    kind: Parsed<String>,
+    namespace: Parsed<String>,
+    name: Parsed<String>,
+}
 
 pub(crate) fn close(translation: &mut Translation) -> Result<()> {
     translation.on_failure(close_namespace)?;
 
-    let item = translation.value(Query::item(&[]));
-    let input = GatewayInput::read(translation, item)?;
+    let item = translation.item_field(&[])?.unwrap_or_default();
+    let input = RouteInput::new(translation, item)?;
     let mut route = Route::new(&input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
     let Ok((_, attachments)) = route.attach(translation) else {
@@ -40,30 +48,25 @@ pub(crate) fn close(translation: &mut Translation) -> Result<()> {
         "fix the other findings of this route",
     ));
 
-    let name = format!("{}/{}", route.kind, route.metadata.id());
-    let kind = route.rule_kind();
     let access = RouteAccess::default();
     let mut used = UsedReferences::default();
-    let scope = RouteScope {
-        name,
-        kind,
-        route: &route,
-        group: &group,
-        access: &access,
-        used: &mut used,
-    };
-    let without_matches = json!({});
-    let all_paths = rule::parse_matches(&without_matches, kind)
-        .into_iter()
-        .flatten()
-        .collect();
-    translation.on_failure(|translation| scope.close_matches(translation, all_paths, Precedence::Last))?;
+    let scope = route.scope(&group, &access, &mut used);
+    let all_paths = rule::parse_matches(&ParsedRule::default(), scope.kind);
+    translation.on_failure(|translation| {
+        scope.close_matches(
+            translation,
+            all_paths.iter().flatten().cloned().collect(),
+            Precedence::Last,
+        )
+    })?;
 
-    let rules = non_empty(items(&route.spec["rules"]).iter().collect()).unwrap_or(vec![&without_matches]);
-    let matches: Vec<_> = rules
-        .into_iter()
-        .flat_map(|rule| rule::parse_matches(rule, kind))
-        .collect();
+    let matches = match readable(&route.spec.rules) {
+        [] => all_paths,
+        rules => rules
+            .iter()
+            .flat_map(|rule| rule::parse_matches(rule, scope.kind))
+            .collect(),
+    };
     let has_invalid_match = matches.contains(&None);
     scope.close_matches(translation, matches.into_iter().flatten().collect(), Precedence::Own)?;
     if has_invalid_match {
@@ -75,9 +78,8 @@ pub(crate) fn close(translation: &mut Translation) -> Result<()> {
 
 /// Closes the namespace's routes for the hosts. It reads only what it needs, and accepts any type there.
 fn close_namespace(translation: &mut Translation) -> Result<()> {
-    let namespace: String = translation.get(Query::item(&["metadata", "namespace"]))?;
-    let hostnames = translation.value(Query::item(&["spec", "hostnames"]));
-    let hosts: Vec<_> = items(&hostnames).iter().filter_map(Value::as_str).collect();
+    let namespace: String = translation.item_field(&["metadata", "namespace"])?.unwrap_or_default();
+    let hosts: Vec<String> = readable_items(translation, "hostnames")?;
     for host in hosts.iter().filter(|host| text::is_lower_word(host, 1..=253, ".-")) {
         close_route(translation, &namespace, ClosedRequests::Prefix { host, path: "/" });
     }
@@ -85,23 +87,28 @@ fn close_namespace(translation: &mut Translation) -> Result<()> {
         return Ok(());
     }
 
-    let parents = translation.value(Query::item(&["spec", "parentRefs"]));
-    for parent in items(&parents) {
-        let field = |name: &str, default| parent[name].as_str().filter(|text| !text.is_empty()).unwrap_or(default);
+    for parent in readable_items::<ParentName>(translation, "parentRefs")? {
+        let [kind, parent_namespace, name] =
+            [parent.kind, parent.namespace, parent.name].map(|field| field.0.unwrap_or_default());
         let key = (
-            field("kind", "Gateway"),
-            field("namespace", &namespace),
-            field("name", ""),
+            or_default(&kind, "Gateway"),
+            or_default(&parent_namespace, &namespace),
+            &name,
         );
-        for listener in PARENTS
-            .first(translation, key)?
-            .into_iter()
-            .flat_map(|parent| parent.listeners)
-        {
+        let Some(parent) = PARENTS.first_shared(translation, key)? else {
+            continue;
+        };
+        for listener in &parent.listeners {
             close_route(translation, &namespace, ClosedRequests::Listener(&listener.id));
         }
     }
     Ok(())
+}
+
+/// Returns those items of a list in the spec that have the right type.
+fn readable_items<T: DeserializeOwned>(translation: &mut Translation, field: &str) -> Result<Vec<T>> {
+    let list: Parsed<Vec<Parsed<T>>> = translation.item_field(&["spec", field])?.unwrap_or_default();
+    Ok(list.0.into_iter().flatten().filter_map(|item| item.0.ok()).collect())
 }
 
 /// The place of closed matches among the other routes.
@@ -142,8 +149,6 @@ impl Route<'_> {
             || attachments
                 .iter()
                 .any(|attachment| !attachment.context.policies.is_empty())
-            || self
-                .filters()
-                .any(|filter| filter["type"] == "ExtensionRef" || filter["type"] == "ExternalAuth")
+            || self.spec.filters().any(ParsedFilter::may_restrict_access)
     }
 }

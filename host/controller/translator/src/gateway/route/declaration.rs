@@ -2,31 +2,33 @@
 
 use route_model::{CLOSED_BACKEND, Match, Route, Target};
 
-use super::{Place, RuleRoutes, translate};
+use super::{
+    Place, RouteInput, RuleRoutes,
+    objects::{RouteSpec, readable},
+    translate,
+};
 use crate::{
     closing::{ClosedRequests, close_route},
     entries::Encoder,
-    gateway::objects::{GROUP, GatewayInput, Reference, items, read},
-    translation::{Detail, Finding, Query, Reason, Result, Translation},
+    gateway::{listeners::PARENTS, objects::required},
+    translation::{Detail, Finding, Reason, Resource, Result, Translation},
 };
 
-use crate::gateway::listeners::PARENTS;
-
-pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let namespace = input.metadata()?.namespace;
+pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> Result<()> {
+    let namespace = &input.item.metadata()?.namespace;
     let encoder = Encoder::read(translation)?;
 
     for rule in translate(translation, &input)? {
         for route in rule.routes(translation)? {
             if !try_declare(translation, encoder, route.clone())? {
-                rule.declare_each_host(translation, encoder, &namespace, &route)?;
+                rule.declare_each_host(translation, encoder, namespace, &route)?;
             }
         }
     }
 
     // Without a cluster, `haptic validate` reports them.
-    if !translation.get::<bool>(Query::installation("standalone"))? {
-        report_missing_parents(translation, &input, &namespace)?;
+    if !translation.installation()?.standalone {
+        report_missing_parents(translation, &input.item.spec, namespace)?;
     }
     Ok(())
 }
@@ -37,23 +39,22 @@ fn try_declare(translation: &mut Translation, encoder: Encoder, route: Route) ->
 }
 
 /// Reports the parents that do not exist, because no controller gives the route a status for them.
-fn report_missing_parents(translation: &mut Translation, input: &GatewayInput, own_namespace: &str) -> Result<()> {
-    for (index, parent) in items(&input.item["spec"]["parentRefs"]).iter().enumerate() {
+fn report_missing_parents(translation: &mut Translation, spec: &RouteSpec, own_namespace: &str) -> Result<()> {
+    for (index, given) in readable(&spec.parent_refs).iter().enumerate() {
         let field = format!("spec.parentRefs[{index}]");
-        let parent: Reference = read(&field, parent)?;
+        let parent = required(&field, &required(&field, given)?.target)?;
         let kind = parent.kind_or("Gateway");
         let resource = match kind {
-            "Gateway" => "gateways",
-            "ListenerSet" => "listenersets",
+            "Gateway" => Resource::Gateways,
+            "ListenerSet" => Resource::ListenerSets,
             _ => continue,
         };
 
         let namespace = parent.namespace_or(own_namespace);
-        let name = Query::object(resource, &[namespace, &parent.name]).field(&["metadata", "name"]);
-        if parent.group.as_deref().unwrap_or(GROUP) == GROUP
+        if parent.is_gateway_api()
             && PARENTS.count(translation, (kind, namespace, &parent.name))? == 0
-            && translation.get(Query::is_watched(resource))?
-            && translation.value(name).is_null()
+            && translation.is_watched(resource)?
+            && !translation.exists(resource, &[namespace, &parent.name])?
         {
             let id = format!("{namespace}/{}", parent.name);
             let message = format!("{kind} {id} does not exist");

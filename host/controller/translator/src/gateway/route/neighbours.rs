@@ -1,9 +1,9 @@
 //! The findings about a route that depend on other routes.
 
-use crate::translation::{Collection, Detail, Finding, Reason, Result, Translation, parse};
+use crate::translation::{Collection, Detail, Finding, Reason, Result, Translation};
 use serde::{Deserialize, Serialize};
 
-use super::{Route, callbacks::Callback, parents::Attachment, patterns::Pattern};
+use super::{Route, callbacks::Callback, objects::ObjectHead, parents::Attachment, patterns::Pattern};
 use crate::closing;
 use crate::gateway::{objects::GatewayInput, permissions::with_wildcards, rule::RouteKind};
 
@@ -20,7 +20,7 @@ pub(crate) const REPORTED_ROUTES: Collection<RouteKey, bool> = Collection::new("
 const MAX_FINDINGS: usize = 8;
 
 /// A part of a route that must be compared with other routes.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) enum Comparison {
     Pattern(Pattern),
     Callback(Callback),
@@ -29,8 +29,7 @@ pub(super) enum Comparison {
 
 /// Emits the key of a route, which is the unit's item, if the route may have findings. The next stage then reads only
 /// those routes.
-pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let route: RouteKey = parse(&input.item)?;
+pub(crate) fn compare(translation: &mut Translation, route: RouteKey) -> Result<()> {
     let comparisons = COMPARISONS.all(translation, &route)?;
     let has_login = comparisons
         .iter()
@@ -41,10 +40,12 @@ pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Res
     Ok(())
 }
 
-pub(crate) fn report(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    let kind = input.item["kind"].as_str().unwrap_or_default();
-    for finding in findings(translation, &neighbour_key(kind, &metadata.namespace, &metadata.name))? {
+pub(crate) fn report(translation: &mut Translation, input: GatewayInput<ObjectHead>) -> Result<()> {
+    let metadata = input.item.metadata()?;
+    for finding in findings(
+        translation,
+        &neighbour_key(&input.item.kind, &metadata.namespace, &metadata.name),
+    )? {
         translation.warn(&finding);
     }
     Ok(())

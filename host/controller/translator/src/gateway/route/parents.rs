@@ -1,20 +1,20 @@
 //! The listeners that a route attaches to.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use crate::translation::{
     Finding, Phase, Reason, Result, Stop, Translation, distinct,
-    policies::{Level, attached},
+    policies::{Attached, Level, attached},
 };
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::{Route, policies::gateway_policy_level};
+use super::{Route, objects::ParsedFilter, policies::gateway_policy_level};
 use crate::annotations::unenforced::UnenforcedKeys;
 use crate::gateway::{
     claims::HOST_CLAIMS,
     conditions::{ACCEPTED, Problem},
     listeners::{PARENTS, ParentListener, RouteParent, certificates::has_certificate_for},
-    objects::{GROUP, ListenerMode, ProtocolFamily, Reference, read},
+    objects::{ListenerMode, ProtocolFamily, Reference, required},
     permissions::{admits, covers, is_name, with_wildcards},
     rule::{ListenerPort, RouteKind},
     sharing::claims::has_granted_challenges,
@@ -26,7 +26,8 @@ use crate::gateway::{
 pub(super) struct Attachment {
     pub(super) listener: String,
     pub(super) gateway: String,
-    pub(super) port: Value,
+    /// 0 if the listener has no valid port.
+    pub(super) port: u64,
     pub(super) hosts: Vec<String>,
     /// The host name of the listener.
     listener_host: String,
@@ -63,6 +64,15 @@ pub(super) struct ParentStatus {
     pub(super) unusable: Option<Problem>,
 }
 
+/// A Gateway or a ListenerSet that a reference of the route selects.
+struct SelectedParent<'a> {
+    reference: &'a Reference,
+    parent: Arc<RouteParent>,
+    policies: Vec<Attached>,
+    /// The position of its status.
+    index: usize,
+}
+
 /// The furthest step of attachment that any listener of a parent has passed. It selects the reason in the status.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum AttachProgress {
@@ -74,105 +84,129 @@ enum AttachProgress {
 
 // === impl Route ===
 
-impl Route<'_> {
+impl<'a> Route<'a> {
     pub(super) fn attach(&mut self, translation: &mut Translation) -> Result<(Vec<ParentStatus>, Vec<Attachment>)> {
-        let mut served = Vec::new();
-        let references: Vec<Map<String, Value>> = read("spec.parentRefs", &self.spec["parentRefs"])?;
-        for (index, given) in references.into_iter().enumerate() {
-            let reference: Reference = read("spec.parentRefs", &given.clone().into())?;
-            let parent = if reference.is_gateway_api() {
-                self.parent(translation, &reference)?
-            } else {
-                None
-            };
-            let namespace = reference.namespace_or(&self.metadata.namespace);
+        let (mut statuses, selected) = self.select_parents(translation)?;
+        if !selected.is_empty() {
+            self.hostnames = distinct(required("spec.hostnames", &self.spec.hostnames)?.clone());
+        }
+
+        let mut attachments = Vec::new();
+        for parent in &selected {
+            statuses[parent.index].problem = self.attach_to(translation, parent, &mut attachments)?.problem();
+        }
+        Ok((statuses, attachments))
+    }
+
+    /// Finds the parents that haptic serves, and declares their status for the case that the unit fails.
+    fn select_parents(&self, translation: &mut Translation) -> Result<(Vec<ParentStatus>, Vec<SelectedParent<'a>>)> {
+        const FIELD: &str = "spec.parentRefs";
+        let references = required(FIELD, &self.spec.parent_refs)?
+            .iter()
+            .map(|given| required(FIELD, given));
+        let references = references.collect::<Result<Vec<_>>>()?;
+
+        let mut statuses = Vec::new();
+        let mut selected = Vec::new();
+        for (position, given) in references.into_iter().enumerate() {
+            let reference = required(FIELD, &given.target)?;
+            if !reference.is_gateway_api() {
+                continue;
+            }
             let kind = reference.kind_or("Gateway");
-            let policies = attached(translation, namespace, kind, &reference.name)?;
-            let Some(parent) = parent else { continue };
-            let mut parent_ref = Map::from_iter([
-                ("group".to_owned(), GROUP.into()),
-                ("kind".to_owned(), "Gateway".into()),
-            ]);
-            parent_ref.extend(given);
-            let label = format!("{} {}", reference.kind_or("Gateway"), reference.name);
-            let entry = json!({ "parentRef": parent_ref, "controllerName": self.settings.controller });
-            let field = format!("spec.parentRefs[{index}]");
+            let namespace = reference.namespace_or(&self.metadata.namespace);
+            let Some(parent) = PARENTS.first_shared(translation, (kind, namespace, &reference.name))? else {
+                continue;
+            };
+
             let status = ParentStatus {
-                entry,
-                label,
-                field,
+                entry: given.status_entry(&self.settings.controller),
+                label: format!("{kind} {}", reference.name),
+                field: format!("{FIELD}[{position}]"),
                 problem: None,
                 unusable: None,
             };
-            let failed = json!({ "type": ACCEPTED, "status": "False", "reason": Reason::UnsupportedValue });
-            translation.status(Phase::Failed, status.with_conditions(json!([failed])));
-            let partial = json!({ "type": "PartiallyInvalid", "status": "True", "reason": Reason::UnsupportedValue });
-            translation.status(Phase::Partial, status.with_conditions(json!([partial])));
-            served.push((reference, parent, policies, status));
-        }
-        let mut parents = Vec::new();
-        let mut attachments = Vec::<Attachment>::new();
-        for (reference, parent, policies, status) in served {
-            let mut gateway_level = None;
-            if let Some((namespace, name)) = parent
-                .gateway
-                .split_once('/')
-                .filter(|_| reference.kind == "ListenerSet")
-            {
-                gateway_level = Some(gateway_policy_level(translation, namespace, name)?);
-            }
-            self.hostnames = distinct(read("spec.hostnames", &self.spec["hostnames"])?);
-            let own = &self.metadata.namespace;
-            let mut progress = AttachProgress::Unselected;
-            for listener in parent
-                .listeners
-                .iter()
-                .filter(|listener| listener.has_section(&reference))
-            {
-                progress = progress.max(AttachProgress::Selected);
-                let has_kind = listener.kinds.iter().any(|kind| kind == self.kind);
-                if !has_kind || !admits(translation, &listener.namespaces, reference.namespace_or(own), own) {
-                    continue;
-                }
-                translation.spend_names(self.hostnames.len())?;
-                translation.spend_comparisons(1, attachments.len() + parent.listeners.len())?;
-                let hosts = self.hosts_on(translation, &parent, listener)?;
-                progress = progress.max(if hosts.is_empty() {
-                    AttachProgress::Admitted
-                } else {
-                    AttachProgress::Attached
-                });
-                if let Some(known) = attachments
-                    .iter_mut()
-                    .find(|attachment| attachment.listener == listener.id)
-                {
-                    known.parents.push(parents.len());
-                } else if !hosts.is_empty() {
-                    let level = parent.level(reference.namespace_or(own), &policies, &listener.name);
-                    let levels = gateway_level
-                        .iter()
-                        .cloned()
-                        .chain([level])
-                        .filter(|level| !level.is_empty());
-                    attachments.push(Attachment {
-                        listener: listener.id.clone(),
-                        gateway: parent.gateway.clone(),
-                        port: listener.port.clone(),
-                        hosts,
-                        listener_host: listener.host.clone(),
-                        mode: listener.mode,
-                        parents: vec![parents.len()],
-                        is_valid: listener.valid,
-                        context: self.context(&parent, listener, levels.collect()),
-                    });
-                }
-            }
-            parents.push(ParentStatus {
-                problem: progress.problem(),
-                ..status
+            status.declare_failures(translation);
+            selected.push(SelectedParent {
+                reference,
+                parent,
+                policies: attached(translation, namespace, kind, &reference.name)?,
+                index: statuses.len(),
             });
+            statuses.push(status);
         }
-        Ok((parents, attachments))
+        Ok((statuses, selected))
+    }
+
+    /// Adds the listeners of one parent that admit the route.
+    fn attach_to(
+        &self,
+        translation: &mut Translation,
+        selected: &SelectedParent,
+        attachments: &mut Vec<Attachment>,
+    ) -> Result<AttachProgress> {
+        let SelectedParent {
+            reference,
+            parent,
+            policies,
+            index,
+        } = selected;
+        let own = &self.metadata.namespace;
+        let namespace = reference.namespace_or(own);
+        let gateway_level = match parent.gateway.split_once('/') {
+            Some((namespace, name)) if reference.kind == "ListenerSet" => {
+                Some(gateway_policy_level(translation, namespace, name)?)
+            }
+            _ => None,
+        };
+
+        let mut progress = AttachProgress::Unselected;
+        for listener in parent
+            .listeners
+            .iter()
+            .filter(|listener| listener.has_section(reference))
+        {
+            progress = progress.max(AttachProgress::Selected);
+            let has_kind = listener.kinds.iter().any(|kind| kind == self.kind);
+            if !has_kind || !admits(translation, &listener.namespaces, namespace, own) {
+                continue;
+            }
+
+            translation.spend_names(self.hostnames.len())?;
+            translation.spend_comparisons(1, attachments.len() + parent.listeners.len())?;
+            let hosts = self.hosts_on(translation, parent, listener)?;
+            progress = progress.max(if hosts.is_empty() {
+                AttachProgress::Admitted
+            } else {
+                AttachProgress::Attached
+            });
+
+            if let Some(known) = attachments
+                .iter_mut()
+                .find(|attachment| attachment.listener == listener.id)
+            {
+                known.parents.push(*index);
+            } else if !hosts.is_empty() {
+                let level = parent.level(namespace, policies, &listener.name);
+                let levels = gateway_level
+                    .iter()
+                    .cloned()
+                    .chain([level])
+                    .filter(|level| !level.is_empty());
+                attachments.push(Attachment {
+                    listener: listener.id.clone(),
+                    gateway: parent.gateway.clone(),
+                    port: listener.port.as_u64().unwrap_or_default(),
+                    hosts,
+                    listener_host: listener.host.clone(),
+                    mode: listener.mode,
+                    parents: vec![*index],
+                    is_valid: listener.valid,
+                    context: self.context(parent, listener, levels.collect()),
+                });
+            }
+        }
+        Ok(progress)
     }
 
     pub(super) fn check_hostnames(&self) -> Result<()> {
@@ -184,11 +218,6 @@ impl Route<'_> {
             "fix spec.hostnames",
         );
         Err(Stop::Failed(finding.at("spec.hostnames")))
-    }
-
-    fn parent(&self, translation: &mut Translation, reference: &Reference) -> Result<Option<RouteParent>> {
-        let namespace = reference.namespace_or(&self.metadata.namespace);
-        PARENTS.first(translation, (reference.kind_or("Gateway"), namespace, &reference.name))
     }
 
     /// Returns the route's host names on a listener. The empty name stands for all of the listener's.
@@ -239,7 +268,7 @@ impl Route<'_> {
             RouteKind::Stream => "tcp",
         };
         // Only redirects depend on the listener's port.
-        let has_redirect = self.filters().any(|filter| filter.get("requestRedirect").is_some());
+        let has_redirect = self.spec.filters().any(ParsedFilter::has_redirect);
         let default_port = has_redirect.then_some(if listener.mode == ListenerMode::Https { 443 } else { 80 });
         let port = default_port
             .filter(|default| listener.port != *default)
@@ -324,7 +353,7 @@ pub(super) fn with_https_ports(translation: &mut Translation, attachments: &[Att
                 .filter(|twin| is_plain && twin.gateway == attachment.gateway && twin.serves(name))
                 .find(|twin| twin.has_certificate() || has_certificate_for(translation, &twin.listener, name));
             by_port
-                .entry(twin.and_then(|twin| twin.port.as_u64()))
+                .entry(twin.map(|twin| twin.port))
                 .or_default()
                 .push(host.clone());
         }
@@ -372,6 +401,15 @@ impl Attachment {
 // === impl ParentStatus ===
 
 impl ParentStatus {
+    /// Declares the conditions for a unit that fails, or that loses some of its map entries.
+    fn declare_failures(&self, translation: &mut Translation) {
+        let failed = json!({ "type": ACCEPTED, "status": "False", "reason": Reason::UnsupportedValue });
+        translation.status(Phase::Failed, self.with_conditions(json!([failed])));
+
+        let partial = json!({ "type": "PartiallyInvalid", "status": "True", "reason": Reason::UnsupportedValue });
+        translation.status(Phase::Partial, self.with_conditions(json!([partial])));
+    }
+
     /// Returns the status fields that give this parent its conditions.
     pub(super) fn with_conditions(&self, conditions: Value) -> Value {
         let mut entry = self.entry.clone();

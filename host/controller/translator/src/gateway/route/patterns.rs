@@ -14,13 +14,13 @@ use super::{RouteScope, neighbours::Comparison};
 /// The prefixes with access control or a limit, by listener, host and path with a final slash.
 const PREFIXES: Collection<(String, String, String), Prefix> = Collection::new("_gateway-guarded-prefixes");
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Prefix {
     route: String,
     protection: Protection,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Pattern {
     text: String,
     /// The pairs of a listener and a host name.
@@ -31,7 +31,7 @@ pub(super) struct Pattern {
 }
 
 /// What the targets of a rule enforce.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Protection {
     /// The restrictions of each target that has access control.
     restrictions: Vec<Restrictions>,
@@ -103,10 +103,7 @@ impl Pattern {
     pub(super) fn conflicts(&self, translation: &mut Translation) -> Result<Vec<Finding>> {
         let mut messages = Vec::new();
         for [listener, host] in &self.listener_hosts {
-            if PREFIXES
-                .first_field::<String>(translation, (listener, host), "route")?
-                .is_none()
-            {
+            if PREFIXES.first_shared(translation, (listener, host))?.is_none() {
                 continue;
             }
             for path in &self.prefixes {

@@ -1,28 +1,32 @@
 //! The RoutePolicies of a rule. `policies::target` computes their effect.
 
 use crate::translation::{
-    Query, Reason, Result, Translation,
+    Parsed, Reason, Result, Setting, Translation,
     policies::{Attached, Effect, IngressDefaults, Level, PolicyRequest, Service, attached, exists},
-    to_text,
 };
 use route_model::{Match, Target};
-use serde_json::Value;
 
-use super::RouteScope;
+use super::{
+    Attachment, RouteScope,
+    objects::{BackendReference, Text},
+};
 use crate::gateway::{
     conditions::Problem,
     listeners::{PARENTS, RouteParent},
-    objects::{Reference, read},
+    objects::{Reference, required},
     ports::PORTS,
     rule::{CombinedFilters, RouteKind},
 };
 
+const SERVER_TIMEOUT: Setting<Text> = Setting::new("server_timeout");
+const TUNNEL_TIMEOUT: Setting<Text> = Setting::new("tunnel_timeout");
+
 /// Returns the policies of a Gateway for the routes of its ListenerSets.
 pub(super) fn gateway_policy_level(translation: &mut Translation, namespace: &str, name: &str) -> Result<Level> {
     let policies = attached(translation, namespace, "Gateway", name)?;
-    let mut gateway: Option<RouteParent> = None;
+    let mut gateway = None;
     if policies.iter().any(|policy| !policy.section.is_empty()) {
-        gateway = PARENTS.first(translation, ("Gateway", namespace, name))?;
+        gateway = PARENTS.first_shared(translation, ("Gateway", namespace, name))?;
     }
     Ok(gateway.map_or_else(
         || Level::new(namespace, &policies, ""),
@@ -47,20 +51,20 @@ impl RouteScope<'_> {
     pub(crate) fn find_policy(
         &mut self,
         translation: &mut Translation,
-        reference: &Value,
+        reference: &Parsed<Reference>,
     ) -> Result<std::result::Result<String, Problem>> {
-        let Reference { group, kind, name, .. } = read("extensionRef", reference)?;
+        let Reference { group, kind, name, .. } = required("extensionRef", reference)?;
         if group.as_deref() != Some("haptic.rs") || kind != "RoutePolicy" {
             let message = "an ExtensionRef must have the group haptic.rs and the kind RoutePolicy";
             return Ok(Err(Problem::new(Reason::InvalidKind, message)));
         }
         let namespace = &self.route.metadata.namespace;
-        if !exists(translation, namespace, &name) {
+        if !exists(translation, namespace, name)? {
             let message = format!("RoutePolicy {namespace}/{name} does not exist; create it or fix the reference");
             return Ok(Err(Problem(Reason::BackendNotFound, message)));
         }
         self.used.policies.insert(name.clone());
-        Ok(Ok(name))
+        Ok(Ok(name.clone()))
     }
 
     /// Returns the targets for one backend of the rule with this name.
@@ -70,7 +74,7 @@ impl RouteScope<'_> {
         rule: &str,
         filtered: &CombinedFilters,
         matches: &[Match],
-        backend: Option<&Value>,
+        backend: Option<&BackendReference>,
     ) -> Result<Effect> {
         let namespace = &self.route.metadata.namespace;
         let outer = self
@@ -87,6 +91,7 @@ impl RouteScope<'_> {
         let inheritance = &self.route.inheritance;
         own.scopes
             .extend((!inheritance.policies.is_empty()).then(|| inheritance.policies.clone()));
+
         let filters = filtered.filters.clone();
         let policy = self.access.defaults[0].clone();
         let mut effect = Effect {
@@ -97,12 +102,10 @@ impl RouteScope<'_> {
             }],
             ..Effect::default()
         };
+
         let has_defaults = self.access.has_default_checks || !self.access.defaults[0].is_empty();
         let has_policies = has_defaults || inheritance.defaults.is_some() || !outer.is_empty() || !own.is_empty();
         if has_policies || !filtered.options.is_empty() || !filtered.access_controls.is_empty() {
-            let backend = backend
-                .map(|reference| read::<Reference>("a reference to a backend", reference))
-                .transpose()?;
             let request = PolicyRequest {
                 outer,
                 own,
@@ -118,8 +121,8 @@ impl RouteScope<'_> {
                 matches: matches.to_vec(),
                 service: backend.map(|reference| Service {
                     namespace: reference.namespace_or(namespace).to_owned(),
-                    name: reference.name,
-                    port: reference.port,
+                    name: reference.name.clone(),
+                    port: reference.port.clone(),
                 }),
                 has_unsafe_hosts: self.route.has_unsafe_hosts(),
                 is_http: self.kind != RouteKind::Stream,
@@ -131,16 +134,17 @@ impl RouteScope<'_> {
                 effect.targets = targets;
             }
             effect.closed = effect.closed.or(inheritance.problem());
-            self.check_validation(translation, &mut effect);
+            self.check_validation(translation, &mut effect)?;
         }
+
         if self.kind == RouteKind::Grpc {
-            keep_streams_open(translation, &mut effect);
+            keep_streams_open(translation, &mut effect)?;
         }
         Ok(effect)
     }
 
     /// Reports the listeners on which no client can have the certificate that a policy requires.
-    fn check_validation(&self, translation: &mut Translation, effect: &mut Effect) {
+    fn check_validation(&self, translation: &mut Translation, effect: &mut Effect) -> Result<()> {
         let policies = effect.targets.iter().map(|target| &target.policy);
         let mut certificates = policies.flat_map(|policy| {
             policy
@@ -150,39 +154,45 @@ impl RouteScope<'_> {
                 .chain(&policy.certificate)
         });
         if !certificates.any(|certificate| certificate.required) {
-            return;
+            return Ok(());
         }
-        let validates_clients = self.group.iter().any(|attachment| {
-            let key = (&attachment.gateway, &attachment.port);
-            PORTS
-                .find_field::<String>(translation, key, "client_validation")
-                .is_some()
-        });
-        if !self.group.is_empty() && !validates_clients {
-            let listener = &self.group[0].listener;
+
+        for attachment in self.group {
+            let port = PORTS.first_shared(translation, (&attachment.gateway, attachment.port))?;
+            if port.is_some_and(|port| port.client_validation.is_some()) {
+                return Ok(());
+            }
+        }
+
+        if let Some(Attachment { listener, .. }) = self.group.first() {
             effect.limited.push(format!(
                 "any client on listener {listener}, because a RoutePolicy requires certificates that it does not validate; \
                  set spec.tls.frontend of the Gateway"
             ));
         }
+        Ok(())
     }
 }
 
 /// Lets a gRPC stream be idle for as long as a WebSocket, unless a policy sets a timeout.
-fn keep_streams_open(translation: &mut Translation, effect: &mut Effect) {
-    let limits =
-        ["tunnel_timeout", "server_timeout"].map(|name| milliseconds(&translation.value(Query::setting(name))));
+fn keep_streams_open(translation: &mut Translation, effect: &mut Effect) -> Result<()> {
     let is_set = effect
         .variant
         .as_ref()
         .is_some_and(|variant| !variant["rules"]["timeout-server"].is_null());
-    for target in effect.targets.iter_mut().filter(|_| !is_set) {
-        target.filters.timeout = target.filters.timeout.or(limits.into_iter().flatten().max());
+    if is_set {
+        return Ok(());
     }
+
+    let tunnel = milliseconds(&TUNNEL_TIMEOUT.get(translation)?.0);
+    let server = milliseconds(&SERVER_TIMEOUT.get(translation)?.0);
+    for target in &mut effect.targets {
+        target.filters.timeout = target.filters.timeout.or(tunnel.max(server));
+    }
+    Ok(())
 }
 
 /// Parses a time as HAProxy writes it.
-fn milliseconds(setting: &Value) -> Option<u64> {
-    let text = to_text(setting);
-    Some(text.parse().ok().or(values::milliseconds(&text))?.min((1 << 31) - 1)).filter(|time| *time > 0)
+fn milliseconds(text: &str) -> Option<u64> {
+    Some(text.parse().ok().or(values::milliseconds(text))?.min((1 << 31) - 1)).filter(|time| *time > 0)
 }

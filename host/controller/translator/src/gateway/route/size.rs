@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::translation::{Result, Stop, Translation};
-use serde_json::Value;
 
-use super::{Attachment, Route};
-use crate::{gateway::objects::items, policies::POLICIES};
+use super::{Attachment, Route, objects::ParsedFilter};
+use crate::policies::POLICIES;
 
 /// The size limit. It fits two policies of the largest size on each of the 256 backends that Gateway API allows.
 const MAX_BYTES: usize = 8_000_000;
@@ -22,10 +21,9 @@ impl Route<'_> {
         }
         let mut bytes = 0_usize;
         for ([namespace, name], count) in uses {
-            let options: Value = POLICIES
-                .find_field(translation, (namespace, name), "options")
-                .unwrap_or_default();
-            bytes = bytes.saturating_add(options.to_string().len().saturating_mul(count));
+            if let Some(policy) = POLICIES.first_shared(translation, (namespace, name))? {
+                bytes = bytes.saturating_add(policy.option_bytes().saturating_mul(count));
+            }
         }
         if bytes <= MAX_BYTES {
             return Ok(());
@@ -42,19 +40,20 @@ impl Route<'_> {
     fn count_policy_uses<'a>(&'a self, groups: &[Vec<&'a Attachment>]) -> BTreeMap<[&'a str; 2], usize> {
         let mut uses = BTreeMap::new();
         let mut all_backends = 0;
-        for rule in items(&self.spec["rules"]) {
-            let backends = items(&rule["backendRefs"]);
+        for rule in self.spec.outlines() {
+            let backends = &rule.backend_refs;
             let count = backends.len().max(1);
             all_backends += count;
             let attached = self
                 .policies
                 .iter()
-                .filter(|policy| policy.section.is_empty() || rule["name"] == policy.section);
+                .filter(|policy| policy.section.is_empty() || rule.name == policy.section);
             let rule_policies = attached
                 .map(|policy| policy.name.as_str())
-                .chain(referenced(rule))
+                .chain(referenced(&rule.filters))
                 .map(|name| (name, count));
-            for (name, count) in rule_policies.chain(backends.iter().flat_map(referenced).map(|name| (name, 1))) {
+            let backend_policies = backends.iter().flat_map(|backend| referenced(&backend.filters));
+            for (name, count) in rule_policies.chain(backend_policies.map(|name| (name, 1))) {
                 *uses.entry([self.metadata.namespace.as_str(), name]).or_default() += count * groups.len().max(1);
             }
         }
@@ -68,8 +67,6 @@ impl Route<'_> {
 }
 
 /// Returns the names in the `ExtensionRef` filters of a rule or a backend.
-fn referenced(owner: &Value) -> impl Iterator<Item = &str> {
-    items(&owner["filters"])
-        .iter()
-        .filter_map(|filter| filter["extensionRef"]["name"].as_str())
+fn referenced(filters: &[ParsedFilter]) -> impl Iterator<Item = &str> {
+    filters.iter().filter_map(ParsedFilter::extension_name)
 }

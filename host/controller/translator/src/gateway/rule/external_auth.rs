@@ -2,31 +2,8 @@
 
 use crate::translation::{distinct, non_empty};
 use route_model::{AccessControl, Destination, ExternalAuth, text};
-use serde::Deserialize;
-use serde_json::Value;
 
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct AuthFilter {
-    protocol: String,
-    pub(super) backend_ref: Value,
-    http: Http,
-    forward_body: ForwardBody,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Http {
-    path: String,
-    allowed_headers: Vec<String>,
-    allowed_response_headers: Vec<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct ForwardBody {
-    max_size: u64,
-}
+use crate::gateway::route::objects::{AuthFilter, Http};
 
 impl AuthFilter {
     pub(super) fn access_control(&self, backend: String) -> Result<AccessControl, String> {

@@ -1,27 +1,13 @@
 //! The filters of a rule or of one of its backends.
 
-use crate::translation::{distinct, non_empty};
+use crate::translation::{Parsed, distinct, non_empty};
 use route_model::{Filters, HeaderNames, Headers, regex, text};
-use serde::Deserialize;
-use serde_json::Value;
 
-use super::{NamedValue, external_auth::AuthFilter, first_of_each, matches::RuleMatch};
-use crate::gateway::objects::or_default;
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct RuleFilter {
-    #[serde(rename = "type")]
-    pub(super) kind: String,
-    request_header_modifier: HeaderEdits,
-    response_header_modifier: HeaderEdits,
-    url_rewrite: Option<Rewrite>,
-    request_redirect: Option<Rewrite>,
-    pub(super) request_mirror: Option<Mirror>,
-    cors: Option<Cors>,
-    pub(super) external_auth: Option<AuthFilter>,
-    pub(super) extension_ref: Value,
-}
+use super::first_of_each;
+use crate::gateway::{
+    objects::or_default,
+    route::objects::{Cors, Fraction, HeaderEdits, Mirror, NamedValue, Rewrite, RuleFilter, RuleMatch},
+};
 
 /// The port of the listener, which a redirect keeps.
 #[derive(Clone, Default, PartialEq)]
@@ -30,59 +16,6 @@ pub(crate) struct ListenerPort {
     pub(crate) default_port: Option<u64>,
     /// `:PORT`, unless it is the default.
     pub(crate) port: Option<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct HeaderEdits {
-    set: Vec<NamedValue>,
-    add: Vec<NamedValue>,
-    remove: Vec<String>,
-}
-
-/// A rewrite or a redirect.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Rewrite {
-    hostname: String,
-    path: Option<PathModifier>,
-    scheme: String,
-    port: Option<Value>,
-    status_code: Option<Value>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct PathModifier {
-    #[serde(rename = "type")]
-    kind: String,
-    replace_full_path: String,
-    replace_prefix_match: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Mirror {
-    pub(super) backend_ref: Value,
-    percent: Option<u32>,
-    fraction: Option<Fraction>,
-}
-
-#[derive(Clone, Copy, Deserialize)]
-struct Fraction {
-    numerator: u32,
-    denominator: Option<u32>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Cors {
-    allow_origins: Vec<String>,
-    allow_methods: Vec<String>,
-    allow_headers: Vec<String>,
-    expose_headers: Vec<String>,
-    allow_credentials: bool,
-    max_age: Option<u64>,
 }
 
 impl RuleFilter {
@@ -103,7 +36,7 @@ impl RuleFilter {
 
     /// Adds a filter that refers to no other object. Returns the names of the headers whose edits are skipped.
     pub(super) fn apply(
-        mut self,
+        &self,
         filters: &mut Filters,
         matches: &[RuleMatch],
         listener: &ListenerPort,
@@ -118,14 +51,14 @@ impl RuleFilter {
                     host,
                     ..
                 } = filters;
-                skipped = self.request_header_modifier.remove_hop_headers();
-                self.request_header_modifier
-                    .apply(request_remove, request_add, Some(host))
+                let mut edits = self.request_header_modifier.clone();
+                skipped = edits.remove_hop_headers();
+                edits.apply(request_remove, request_add, Some(host))
             }
             "ResponseHeaderModifier" => {
-                skipped = self.response_header_modifier.remove_hop_headers();
-                self.response_header_modifier
-                    .apply(&mut filters.response_remove, &mut filters.response_add, None)
+                let mut edits = self.response_header_modifier.clone();
+                skipped = edits.remove_hop_headers();
+                edits.apply(&mut filters.response_remove, &mut filters.response_add, None)
             }
             "URLRewrite" => self.url_rewrite.as_ref().ok_or_else(missing)?.apply(filters, matches),
             "RequestRedirect" => {
@@ -229,11 +162,11 @@ impl Rewrite {
     fn redirect(&self, filters: &mut Filters, listener: &ListenerPort) -> Result<(), String> {
         let invalid =
             "a redirect needs the status 301, 302, 303, 307 or 308, the scheme http or https, and a valid port";
-        let status = self
-            .status_code
-            .as_ref()
-            .filter(|status| **status != 0)
-            .map_or(Some(302), Value::as_u64);
+        let status = match self.status_code {
+            None | Some(Parsed(Ok(0))) => Some(302),
+            Some(Parsed(Ok(status))) => Some(status),
+            Some(Parsed(Err(_))) => None,
+        };
         filters.redirect = Some(
             status
                 .filter(|status| Filters::REDIRECT_STATUSES.contains(status))
@@ -246,9 +179,9 @@ impl Rewrite {
             "https" => Some(443),
             _ => return Err(invalid.to_owned()),
         };
-        filters.port = match self.port.as_ref().map_or(Some(0), Value::as_u64) {
-            Some(0) => listener.port.clone().filter(|_| self.scheme.is_empty()),
-            Some(port @ ..=65_535) => (Some(port) != default_port).then(|| format!(":{port}")),
+        filters.port = match self.port {
+            None | Some(Parsed(Ok(0))) => listener.port.clone().filter(|_| self.scheme.is_empty()),
+            Some(Parsed(Ok(port @ ..=65_535))) => (Some(port) != default_port).then(|| format!(":{port}")),
             _ => return Err(invalid.to_owned()),
         };
         Ok(())

@@ -1,32 +1,14 @@
 //! The matches of a rule.
 
-use crate::translation::to_text;
 use route_model::{Match, Operator, PathType, Subject, Test, can_match_path, text};
-use serde::Deserialize;
-use serde_json::Value;
 
-use super::{NamedValue, RouteKind, first_of_each};
-use crate::gateway::objects::or_default;
+use super::{RouteKind, first_of_each};
+use crate::gateway::{
+    objects::or_default,
+    route::objects::{GrpcMethod, RuleMatch, Text},
+};
 
 const REGEX: &str = "RegularExpression";
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct RuleMatch {
-    path: PathMatch,
-    /// A name in an HTTPRoute, and an object in a GRPCRoute.
-    method: Value,
-    headers: Vec<NamedValue>,
-    query_params: Vec<NamedValue>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct PathMatch {
-    #[serde(rename = "type")]
-    kind: String,
-    value: String,
-}
 
 impl RuleMatch {
     pub(super) fn is_prefix(&self) -> bool {
@@ -39,10 +21,15 @@ impl RuleMatch {
         } else {
             self.http_path()
         }?;
-        if kind == RouteKind::Http && !self.method.is_null() && self.method != "" {
+
+        if let Some(method) = &self.method
+            && kind == RouteKind::Http
+            && !method.name.is_empty()
+        {
             read.tests
-                .push(test(Subject::Method, String::new(), "Exact", to_text(&self.method))?);
+                .push(test(Subject::Method, String::new(), "Exact", method.name.clone())?);
         }
+
         let headers = first_of_each(&self.headers, str::to_ascii_lowercase);
         for (subject, entries) in [
             (Subject::Header, headers),
@@ -52,7 +39,7 @@ impl RuleMatch {
                 let value = if subject == Subject::Header {
                     entry.header_value()
                 } else {
-                    to_text(&entry.value)
+                    entry.value.0.clone()
                 };
                 read.tests
                     .push(test(subject, name, entry.kind.as_deref().unwrap_or_default(), value)?);
@@ -79,18 +66,26 @@ impl RuleMatch {
     }
 
     fn grpc_method(&self) -> Result<Match, String> {
-        if !self.method.is_null() && !self.method.is_object() {
+        let Some(given) = &self.method else {
+            return Ok(Match::default());
+        };
+        let Some(GrpcMethod {
+            kind,
+            service: Text(service),
+            method: Text(method),
+        }) = &given.grpc
+        else {
             return Err("a gRPC method must have the field service or method".to_owned());
-        }
-        let [service, method] = ["service", "method"].map(|field| self.method.get(field).map_or_default(to_text));
-        if self.method["type"] == REGEX {
+        };
+
+        if kind.0 == REGEX {
             let segment = |pattern: &str| {
                 let inner = pattern.strip_prefix('^').unwrap_or(or_default(pattern, "[^/]+"));
                 format!("/(?:{})", inner.strip_suffix('$').unwrap_or(inner))
             };
-            return path_test(REGEX, segment(&service) + &segment(&method));
+            return path_test(REGEX, segment(service) + &segment(method));
         }
-        if !text::is_word(&service, 0..=usize::MAX, "_.") || !text::is_word(&method, 0..=usize::MAX, "_") {
+        if !text::is_word(service, 0..=usize::MAX, "_.") || !text::is_word(method, 0..=usize::MAX, "_") {
             return Err("a gRPC service or method may contain only letters, digits, _ and .".to_owned());
         }
         let kind = if method.is_empty() {

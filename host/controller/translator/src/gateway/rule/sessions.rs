@@ -1,48 +1,32 @@
 //! The field `sessionPersistence` of a rule.
 
-use crate::translation::{pair, parse};
+use crate::translation::{Parsed, pair};
 use route_model::{Target, regex, text};
-use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::settings::milliseconds;
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Persistence {
-    cookie: Option<Cookie>,
-    /// Gateway API 1.6 has these two in place of `cookie`.
-    session_name: Option<String>,
-    cookie_config: Cookie,
-    absolute_timeout: Value,
-    idle_timeout: Value,
-    #[serde(rename = "type")]
-    kind: Option<String>,
-    header: Value,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Cookie {
-    name: Option<String>,
-    path: Option<String>,
-    lifetime_type: String,
-}
+use crate::gateway::route::objects::Persistence;
 
 /// Returns the options for an affinity cookie, and a description of any unsupported setting. `rule` identifies the
 /// rule, and determines the default name of the cookie.
-pub(super) fn read(field: &Value, rule: &str) -> Result<(Map<String, Value>, Option<&'static str>), String> {
-    let persistence: Persistence = parse(field).map_err(|error| format!("sessionPersistence: {error}"))?;
-    if persistence.kind.is_some_and(|kind| kind != "Cookie") || !persistence.header.is_null() {
+pub(super) fn read(
+    field: &Parsed<Persistence>,
+    rule: &str,
+) -> Result<(Map<String, Value>, Option<&'static str>), String> {
+    let persistence = field.get().map_err(|error| format!("sessionPersistence: {error}"))?;
+    if persistence.kind.as_ref().is_some_and(|kind| kind != "Cookie") || persistence.header.is_some() {
         return Ok((
             Map::new(),
             Some("sessionPersistence, which supports only the type Cookie"),
         ));
     }
-    let cookie = persistence.cookie.unwrap_or(persistence.cookie_config);
+
+    let cookie = persistence.cookie.as_ref().unwrap_or(&persistence.cookie_config);
     let name = cookie
         .name
-        .or(persistence.session_name)
+        .as_ref()
+        .or(persistence.session_name.as_ref())
+        .cloned()
         .unwrap_or_else(|| format!("session-{}", text::digest(rule, 8)));
     if !text::is_token(&name) || name.len() > 256 {
         return Err(format!("{name} is not the name of a cookie"));
@@ -56,7 +40,8 @@ pub(super) fn read(field: &Value, rule: &str) -> Result<(Map<String, Value>, Opt
             "{path} is not the path of a cookie; start it with /, and use no space or semicolon"
         ));
     }
-    let lifetime = milliseconds(&persistence.absolute_timeout)?;
+
+    let lifetime = milliseconds(persistence.absolute_timeout.as_ref())?;
     let is_permanent = cookie.lifetime_type == "Permanent";
     let max_age = lifetime
         .filter(|_| is_permanent)
@@ -67,8 +52,9 @@ pub(super) fn read(field: &Value, rule: &str) -> Result<(Map<String, Value>, Opt
     ];
     let options = options
         .into_iter()
-        .chain(cookie.path.map(|path| ("affinity-cookie-path", path.into())));
-    let limitation = ((lifetime.is_some() && !is_permanent) || !persistence.idle_timeout.is_null())
+        .chain(cookie.path.as_deref().map(|path| ("affinity-cookie-path", path.into())));
+
+    let limitation = ((lifetime.is_some() && !is_permanent) || persistence.idle_timeout.is_some())
         .then_some("the timeout of its sessions; use absoluteTimeout with the lifetimeType Permanent");
     Ok((
         options.map(|(name, value)| (name.to_owned(), value)).collect(),

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::to_text;
 use route_model::{Filters, regex};
-use serde::Deserialize;
-use serde_json::Value;
+
+use crate::gateway::route::objects::{Retry, Text, Timeouts};
+use crate::translation::Parsed;
 
 const DEFAULT_RETRIES: u64 = 1;
 /// Before HAProxy 3.4, a request keeps its connection during the pause even if the client has left.
@@ -13,21 +13,6 @@ const MAX_BACKOFF_MILLISECONDS: u64 = 30_000;
 const RETRY_MARGIN_MILLISECONDS: u64 = 1000;
 /// The statuses that `retry-on` accepts in every supported version of HAProxy.
 const RETRY_ON_STATUSES: [u16; 10] = [401, 403, 404, 408, 425, 500, 501, 502, 503, 504];
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct Timeouts {
-    request: Value,
-    backend_request: Value,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Retry {
-    attempts: Value,
-    backoff: Value,
-    codes: Vec<Value>,
-}
 
 #[derive(Default)]
 pub(super) struct RuleSettings {
@@ -39,8 +24,8 @@ pub(super) struct RuleSettings {
 }
 
 pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSettings, String> {
-    let request = milliseconds(&timeouts.request)?;
-    let backend = milliseconds(&timeouts.backend_request)?;
+    let request = milliseconds(timeouts.request.as_ref())?;
+    let backend = milliseconds(timeouts.backend_request.as_ref())?;
     let is_limit = |timeout: &u64| (1..Filters::MAX_MILLISECONDS).contains(timeout);
     let deadline = request.filter(is_limit);
     let attempt = backend.filter(is_limit);
@@ -75,34 +60,37 @@ pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSet
 impl RuleSettings {
     /// Leaves the retries to the backend where it can do them, because that is cheaper and avoids the failed endpoint.
     fn add_retries(&mut self, retry: &Retry) -> Result<(), String> {
-        let requested_backoff = milliseconds(&retry.backoff)?.filter(|backoff| *backoff > 0);
+        let requested_backoff = milliseconds(retry.backoff.as_ref())?.filter(|backoff| *backoff > 0);
         let backoff = requested_backoff.map(|backoff| backoff.min(MAX_BACKOFF_MILLISECONDS));
-        let Some(requested_retries) = (if retry.attempts.is_null() {
-            Some(DEFAULT_RETRIES)
-        } else {
-            retry.attempts.as_u64()
-        }) else {
+        let Ok(requested_retries) = retry
+            .attempts
+            .as_ref()
+            .map_or(Ok(&DEFAULT_RETRIES), Parsed::get)
+            .copied()
+        else {
             self.limitation = Some("its retries, because retry.attempts is not a number from 0 to 10".to_owned());
             return Ok(());
         };
-        let status = |code: &Value| {
-            to_text(code)
+
+        let status = |code: &Text| {
+            code.0
                 .parse()
                 .ok()
                 .filter(|status| Filters::RETRY_STATUSES.contains(status))
         };
         let codes: BTreeSet<u16> = retry.codes.iter().filter_map(status).collect();
         let retries = requested_retries.min(Filters::MAX_RETRIES);
-        let invalid = retry.codes.iter().find(|code| status(code).is_none()).map(to_text);
+        let invalid = retry.codes.iter().find(|code| status(code).is_none());
         let missing = [
             (requested_retries > retries).then(|| format!("more than {retries} retries")),
             (requested_backoff > backoff).then(|| "a backoff of more than 30s".to_owned()),
-            invalid.map(|code| format!("retries on {code}, which is not a status from 400 to 599")),
+            invalid.map(|Text(code)| format!("retries on {code}, which is not a status from 400 to 599")),
         ];
         self.limitation = missing
             .into_iter()
             .flatten()
             .reduce(|first, second| format!("{first} and {second}"));
+
         if retries == 0 {
             "0".clone_into(&mut self.retry);
         } else if backoff.is_none() && codes.iter().all(|code| RETRY_ON_STATUSES.contains(code)) {
@@ -122,15 +110,14 @@ impl RuleSettings {
 }
 
 /// Parses a duration of GEP-2257.
-pub(super) fn milliseconds(duration: &Value) -> Result<Option<u64>, String> {
-    if duration.is_null() {
+pub(super) fn milliseconds(duration: Option<&Text>) -> Result<Option<u64>, String> {
+    let Some(Text(text)) = duration else {
         return Ok(None);
-    }
-    let text = to_text(duration);
-    if !regex!("^(?:[0-9]{1,5}(?:h|m|s|ms)){1,4}$").is_match(&text) {
+    };
+    if !regex!("^(?:[0-9]{1,5}(?:h|m|s|ms)){1,4}$").is_match(text) {
         return Err(format!("{text} is not a duration; write one like 30s or 1m30s"));
     }
-    let parts = regex!("([0-9]+)([a-z]+)").captures_iter(&text).map(|part| {
+    let parts = regex!("([0-9]+)([a-z]+)").captures_iter(text).map(|part| {
         let factor = match &part[2] {
             "h" => 3_600_000,
             "m" => 60_000,
@@ -144,7 +131,7 @@ pub(super) fn milliseconds(duration: &Value) -> Result<Option<u64>, String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json};
+    use serde_json::{Value, from_value, json};
 
     use super::*;
 

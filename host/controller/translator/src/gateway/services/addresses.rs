@@ -1,15 +1,17 @@
 //! The addresses in the status of a Gateway.
 
-use crate::translation::{Query, Reason, Result, Translation};
+use crate::translation::{Reason, Result, Setting, Translation};
 use serde_json::{Value, json};
 
-use super::{Services, name};
+use super::{SERVICES, Services, name, read_service};
 use crate::gateway::{
     claims::usable_addresses,
     conditions::Problem,
     objects::{GatewaySettings, items},
     ports::PortBinding,
 };
+
+const GATEWAY_ADDRESSES: Setting<Vec<String>> = Setting::new("gateway_addresses");
 
 const MAX_ADDRESSES: usize = 16;
 
@@ -29,7 +31,7 @@ impl GatewayAddresses {
         gateway: &str,
         requested: &[String],
     ) -> Result<Self> {
-        let services = Services::read(translation)?;
+        let services = SERVICES.get(translation)?;
         let usable = usable_addresses(requested);
         let (assigned, mut waiting) = if settings.sharing.includes(gateway) {
             from_ingresses(translation, settings, usable)?
@@ -56,7 +58,7 @@ impl GatewayAddresses {
 }
 
 fn from_settings(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<String>> {
-    let listed: Vec<String> = translation.get(Query::setting("gateway_addresses"))?;
+    let listed = GATEWAY_ADDRESSES.value(translation)?;
     let bound = settings
         .bind_address
         .iter()
@@ -77,7 +79,7 @@ fn from_service(
 ) -> Result<AddressLookup> {
     let name = name(translation, settings, gateway)?;
     let bindings = PortBinding::usable(translation, gateway)?;
-    let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
+    let service = read_service(translation, &settings.namespace, &name)?;
     let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
     let assigned = if services.kind_for(&service) == "LoadBalancer" {
         texts(
@@ -129,9 +131,7 @@ fn from_ingresses(
         let namespace = status["publishService"]["namespace"]
             .as_str()
             .unwrap_or(&settings.namespace);
-        assigned.extend(published(
-            &translation.value(Query::object("services", &[namespace, name])),
-        ));
+        assigned.extend(published(&read_service(translation, namespace, name)?));
         let message = format!("Service {namespace}/{name} of the Ingresses has no address yet; see its Events");
         waiting = assigned
             .is_empty()

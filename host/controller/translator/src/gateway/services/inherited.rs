@@ -12,7 +12,7 @@ const RECORD: &str = "haptic.rs/inherited";
 const LOAD_BALANCER: &str = "LoadBalancer";
 
 /// The setting `gateway_services.inherited`. It is serialized as the record, without what the Service's spec shows.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Inherited {
     #[serde(rename = "type", skip_serializing)]

@@ -1,5 +1,7 @@
 //! The certificates of shared listeners. A listener never replaces the certificate that an Ingress has for a host.
 
+use std::sync::Arc;
+
 use crate::translation::{Collection, Finding, Reason, Result, Translation, distinct};
 
 use super::{
@@ -26,7 +28,7 @@ const INGRESS_EXCLUSIONS: Collection<(String,), String> = Collection::new("_gate
 const GATEWAY_EXCLUSIONS: Collection<(String,), MovedHost> = Collection::new("_gateway-moved-certificates");
 
 /// A host that a Gateway owns, and the path of its certificate.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct MovedHost(String, String);
 
 pub(crate) fn publish_certificates(translation: &mut Translation, gateway: &str, host: &str, pairs: &[KeyPair]) {
@@ -81,7 +83,7 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
         for pair in &closest {
             if closest.len() > 1 {
                 // Only a unit that declares two certificates can combine their key algorithms.
-                translation.value(pair.declaration());
+                pair.declare(translation)?;
             }
             translation.crt_list_entry("https.crtlist", &pair.path, &filters);
         }
@@ -95,28 +97,32 @@ pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, 
     let has_own = names
         .iter()
         .any(|covered| INGRESS_CERTIFICATES.contains(translation, (covered,)));
-    // A host with a client CA may borrow the default certificate.
-    let with_ca = CA_HOSTS.all(translation, (names.last().map_or(name, String::as_str),))?;
     let pairs = listener_certificates(translation, gateway, name)?;
     let is_valid = pairs
         .iter()
         .flat_map(KeyPair::names)
         .any(|own| names.iter().any(|covered| covered == own));
-    if has_own || !is_valid || with_ca.iter().any(|ca_host| ca_host.host == name) {
+    if has_own || !is_valid {
+        return Ok(());
+    }
+
+    // A host with a client CA may borrow the default certificate.
+    let with_ca = CA_HOSTS.all(translation, (names.last().map_or(name, String::as_str),))?;
+    if with_ca.iter().any(|ca_host| ca_host.host == name) {
         return Ok(());
     }
     serve_certificates(translation, gateway, name)
 }
 
 /// Returns the certificates of the most specific listener for a name.
-fn listener_certificates(translation: &mut Translation, gateway: &str, name: &str) -> Result<Vec<KeyPair>> {
+fn listener_certificates(translation: &mut Translation, gateway: &str, name: &str) -> Result<Arc<Vec<KeyPair>>> {
     for host in with_wildcards(name).chain([String::new()]) {
-        if let Some(pairs) = LISTENER_CERTIFICATES.first(translation, (gateway, host))? {
+        if let Some(pairs) = LISTENER_CERTIFICATES.first_shared(translation, (gateway, host))? {
             return Ok(pairs);
         }
     }
 
-    Ok(Vec::new())
+    Ok(Arc::default())
 }
 
 /// Returns the filters for the hosts below a wildcard that have their own certificates. HAProxy prefers a wildcard's

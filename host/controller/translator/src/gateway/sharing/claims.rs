@@ -3,27 +3,33 @@
 //! A name is a host or a wildcard. An object that only answers an ACME challenge claims the host followed by the path
 //! instead, so that a certificate can be issued without moving its host.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
-use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation, policies::attached};
+use crate::translation::{
+    Collection, Finding, Metadata, Reason, Result, Translation, policies::attached, settings::DEFAULT_ANNOTATIONS,
+};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
-use super::moving::protect_paths;
+use super::{ingress::SharedIngress, moving::protect_paths};
 use crate::{
     gateway::{
         listeners::{PARENTS, ParentListener, RouteParent},
-        objects::{GROUP, GatewayInput, GatewaySettings, Reference, items, read},
+        objects::Reference,
         permissions::{admits, with_wildcards},
+        route::{
+            RouteInput,
+            objects::{RouteSpec, readable},
+        },
         tenants,
     },
     ingress::{
-        Ingress,
         guards::has_restriction,
         owners::{self, Claim, HostOwner},
         summary::SUMMARIES,
     },
+    options::Options,
     policies::RESTRICTS_ACCESS,
 };
 
@@ -52,7 +58,7 @@ pub(super) const INGRESS_NAMES: Collection<(String,), Vec<String>> = Collection:
 pub(super) const COVERED_HOSTS: Collection<(String,), String> = Collection::new("_gateway-covered-hosts");
 
 /// The claim of a route or an Ingress to a name on the shared ports.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct HostClaim {
     /// The kind, namespace and name.
     pub(super) object: String,
@@ -64,7 +70,7 @@ pub(crate) struct HostClaim {
 }
 
 /// The names of a route on one parent.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct ParentNames {
     /// The parent's entry in the status, without conditions.
     pub(super) entry: Value,
@@ -73,75 +79,65 @@ pub(super) struct ParentNames {
     /// Whether neither the route nor a listener has a host name.
     #[serde(default)]
     pub(super) takes_any_host: bool,
-    /// The names on listeners whose RoutePolicies restrict access.
-    #[serde(skip)]
-    protected: BTreeSet<String>,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct IngressInput {
-    metadata: Metadata,
-    spec: Value,
-    options: Value,
-    is_protected: bool,
+/// The names that a route asks for on one parent.
+struct RequestedNames {
+    parent: ParentNames,
+    /// Those on listeners whose RoutePolicies restrict access.
+    protected: BTreeSet<String>,
 }
 
 /// Claims a route's hosts for its namespace. It uses the same collections as the Ingresses,
 /// so that routes and Ingresses compete for a host.
-pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
+pub(crate) fn claim_for_tenant(translation: &mut Translation, input: RouteInput) -> Result<()> {
+    let metadata = input.item.metadata()?;
     for name in parent_names(translation, &input)?
         .iter()
-        .flat_map(|parent| &parent.names)
+        .flat_map(|requested| &requested.parent.names)
         .filter(|name| !name.is_empty())
     {
         let host = claimed_host(name);
-        Claim::for_route(translation, &metadata, host, &name[host.len()..]).emit(translation, host);
+        Claim::for_route(translation, metadata, host, &name[host.len()..]).emit(translation, host);
     }
     Ok(())
 }
 
-pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    let mut parents = parent_names(translation, &input)?;
-    let object = format!("{} {}", input.kind(), metadata.id());
-    for ParentNames {
-        gateway,
-        names,
-        takes_any_host,
-        protected,
-        ..
-    } in &mut parents
-    {
-        *takes_any_host = names.remove("");
-        if *takes_any_host && names.is_empty() {
+pub(crate) fn claim_for_route(translation: &mut Translation, input: RouteInput) -> Result<()> {
+    let metadata = input.item.metadata()?;
+    let object = format!("{} {}", input.item.kind, metadata.id());
+
+    let mut parents = Vec::new();
+    for RequestedNames { mut parent, protected } in parent_names(translation, &input)? {
+        parent.takes_any_host = parent.names.remove("");
+        if parent.takes_any_host && parent.names.is_empty() {
             let message = format!(
-                "the route has no host name, so on the shared ports of Gateway {gateway} it serves only the hosts of other \
-                 routes"
+                "the route has no host name, so on the shared ports of Gateway {} it serves only the hosts of other routes",
+                parent.gateway
             );
             translation.warn(&Finding::warning(Reason::RouteConflict, message, "set spec.hostnames"));
         }
-        let created = metadata.created().to_owned();
-        let gateway = Some(gateway.clone());
-        let namespace = metadata.namespace.clone();
+
         let claim = HostClaim {
             object: object.clone(),
-            namespace,
-            created,
-            gateway,
+            namespace: metadata.namespace.clone(),
+            created: metadata.created().to_owned(),
+            gateway: Some(parent.gateway.clone()),
             is_protected: false,
         };
-        for name in &*names {
-            if owner_against_route(translation, &metadata, name).is_none() {
-                ROUTE_CLAIMS.emit(translation, (name,), &claim);
-                TENANT_CLAIMS.emit(translation, (name, &metadata.namespace), &claim);
-                if protected.contains(name) {
-                    PROTECTED_CLAIMS.emit(translation, (name,), &claim);
-                }
+        for name in &parent.names {
+            if owner_against_route(translation, metadata, name)?.is_some() {
+                continue;
+            }
+            ROUTE_CLAIMS.emit(translation, (name,), &claim);
+            TENANT_CLAIMS.emit(translation, (name, &metadata.namespace), &claim);
+            if protected.contains(name) {
+                PROTECTED_CLAIMS.emit(translation, (name,), &claim);
             }
         }
+        parents.push(parent);
     }
+
     if !parents.is_empty() {
         ROUTE_NAMES.emit(translation, (object,), &parents);
     }
@@ -149,81 +145,67 @@ pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput
 }
 
 /// Claims the hosts of an Ingress. A canary serves nothing without its main Ingress.
-pub(crate) fn claim_for_ingress(translation: &mut Translation, Ingress { mut metadata, spec }: Ingress) -> Result<()> {
-    let annotations = metadata.take_annotations();
-    let (is_protected, options) = match SUMMARIES.first(translation, (&metadata.namespace, &metadata.name))? {
+pub(crate) fn claim_for_ingress(translation: &mut Translation, mut ingress: SharedIngress) -> Result<()> {
+    let annotations = ingress.metadata.take_annotations();
+    let metadata = &ingress.metadata;
+    let summary = SUMMARIES.first_shared(translation, (&metadata.namespace, &metadata.name))?;
+    let is_protected = match &summary {
         Some(summary) if summary.is_canary() => return Ok(()),
-        Some(summary) => (
-            summary.has_own_restriction(translation, &metadata, &annotations)?,
-            json!(summary.options),
-        ),
-        None => (
-            has_restriction(&annotations, &translation.default_annotations()),
-            Value::Null,
-        ),
+        Some(summary) => summary.has_own_restriction(translation, metadata, &annotations)?,
+        None => has_restriction(&annotations, &*DEFAULT_ANNOTATIONS.get(translation)?),
     };
 
+    let options = summary.as_ref().and_then(|summary| summary.options.as_ref());
     claim_ingress_names(
         translation,
-        IngressInput {
-            metadata,
-            spec,
-            options,
-            is_protected,
-        },
-    );
-    Ok(())
+        &ingress,
+        options,
+        &HostClaim::for_ingress(metadata, is_protected),
+    )
 }
 
-pub(super) fn claim_ingress_names(translation: &mut Translation, input: IngressInput) {
-    let IngressInput {
-        metadata,
-        spec,
-        options,
-        is_protected,
-    } = input;
-    let mut names = ingress_names(&spec, &options);
+pub(super) fn claim_ingress_names(
+    translation: &mut Translation,
+    SharedIngress { metadata, spec }: &SharedIngress,
+    options: Option<&Options>,
+    claim: &HostClaim,
+) -> Result<()> {
+    let mut names = BTreeSet::new();
     // The granted paths of an Ingress keep no host from a Gateway, but are served on the hosts that none has.
     let mut with_granted_paths = Vec::new();
-    names.retain(|name| {
-        let owner = owner_against_ingress(translation, &metadata, name);
-        if owner
-            .as_ref()
-            .is_some_and(|owner| owner.admits_paths(&metadata.namespace))
-        {
-            with_granted_paths.push(name.clone());
+    for name in spec.names(options) {
+        match owner_against_ingress(translation, metadata, &name)? {
+            None => {
+                names.insert(name);
+            }
+            Some(owner) if owner.admits_paths(&metadata.namespace) => with_granted_paths.push(name),
+            Some(_) => {}
         }
-        owner.is_none()
-    });
-    let object = format!("Ingress {}", metadata.id());
-    let created = metadata.created().to_owned();
-    let claim = HostClaim {
-        object,
-        namespace: metadata.namespace.clone(),
-        created,
-        gateway: None,
-        is_protected,
-    };
+    }
+
     for name in &names {
-        INGRESS_CLAIMS.emit(translation, (name, "any"), &claim);
-        INGRESS_CLAIMS.emit(translation, (name, format!("any/{}", metadata.namespace)), &claim);
-        if is_protected {
-            protect_paths(translation, name, &spec);
-            INGRESS_CLAIMS.emit(translation, (name, "protected"), &claim);
-            INGRESS_CLAIMS.emit(translation, (name, format!("protected/{}", metadata.namespace)), &claim);
+        INGRESS_CLAIMS.emit(translation, (name, "any"), claim);
+        INGRESS_CLAIMS.emit(translation, (name, format!("any/{}", metadata.namespace)), claim);
+        if claim.is_protected {
+            protect_paths(translation, name, &spec.matches(name));
+            INGRESS_CLAIMS.emit(translation, (name, "protected"), claim);
+            INGRESS_CLAIMS.emit(translation, (name, format!("protected/{}", metadata.namespace)), claim);
         }
         for wildcard in with_wildcards(name).filter(|wildcard| wildcard != name && !name.contains('/')) {
             COVERED_HOSTS.emit(translation, (wildcard,), name);
         }
     }
+
     names.remove("");
-    for name in certified_names(&spec, &names) {
-        if owner_against_ingress(translation, &metadata, name).is_none() {
+    for name in spec.certified_names(&names) {
+        if owner_against_ingress(translation, metadata, name)?.is_none() {
             INGRESS_CERTIFICATES.insert(translation, (name,));
         }
     }
+
     names.extend(with_granted_paths.into_iter().filter(|name| !name.is_empty()));
     INGRESS_NAMES.emit(translation, (metadata.id(),), &Vec::from_iter(names));
+    Ok(())
 }
 
 /// Returns the owner of a name, unless an Ingress may use the name.
@@ -231,74 +213,81 @@ pub(super) fn owner_against_ingress(
     translation: &mut Translation,
     ingress: &Metadata,
     name: &str,
-) -> Option<HostOwner> {
+) -> Result<Option<Arc<HostOwner>>> {
     let (host, path) = name.split_at(claimed_host(name).len());
-    let owner = owners::OWNERS.find(translation, (host,))?;
+    let Some(owner) = owners::OWNERS.first_shared(translation, (host,))? else {
+        return Ok(None);
+    };
+
     let is_admitted = owner.admits(&ingress.namespace)
         || (!path.is_empty() && owners::is_granted(translation, &ingress.namespace, host, path));
-    (!is_admitted).then_some(owner)
+    Ok((!is_admitted).then_some(owner))
 }
 
 /// Returns the owner of a name, unless a route may use the name.
-pub(super) fn owner_against_route(translation: &mut Translation, route: &Metadata, name: &str) -> Option<HostOwner> {
-    owner_against_ingress(translation, route, name).filter(|owner| !name.is_empty() && !owner.admits_routes)
+pub(super) fn owner_against_route(
+    translation: &mut Translation,
+    route: &Metadata,
+    name: &str,
+) -> Result<Option<Arc<HostOwner>>> {
+    let owner = owner_against_ingress(translation, route, name)?;
+    Ok(owner.filter(|owner| !name.is_empty() && !owner.admits_routes))
 }
 
 /// Returns the names of a route on each parent that has shared listeners for it. The empty name stands for all hosts.
-fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<Vec<ParentNames>> {
-    let own = input.metadata()?.namespace;
-    let spec = &input.item["spec"];
+fn parent_names(translation: &mut Translation, input: &RouteInput) -> Result<Vec<RequestedNames>> {
+    let own = &input.item.metadata()?.namespace;
+    let spec = &input.item.spec;
     // The route's own unit reports fields of the wrong type.
-    let hostnames: Vec<String> = read("spec.hostnames", &spec["hostnames"]).unwrap_or_default();
+    let hostnames = readable(&spec.hostnames);
     let challenges = route_challenges(spec);
+
     let mut parents = Vec::new();
-    for given in items(&spec["parentRefs"]) {
-        let Some(reference) = read::<Reference>("spec.parentRefs", given)
+    for given in readable(&spec.parent_refs).iter().flat_map(|given| &given.0) {
+        let Some(reference) = given
+            .target
+            .0
+            .as_ref()
             .ok()
-            .filter(Reference::is_gateway_api)
+            .filter(|reference| reference.is_gateway_api())
         else {
             continue;
         };
-        let key = (
-            reference.kind_or("Gateway"),
-            reference.namespace_or(&own),
-            &reference.name,
-        );
-        let Some(parent) = PARENTS.first(translation, key)? else {
+        let namespace = reference.namespace_or(own);
+        let Some(parent) =
+            PARENTS.first_shared(translation, (reference.kind_or("Gateway"), namespace, &reference.name))?
+        else {
             continue;
         };
+
         let mut names = BTreeSet::new();
         let mut protected = BTreeSet::new();
-        let kind = input.kind();
-        for listener in parent
-            .listeners
-            .iter()
-            .filter(|listener| listener.shared && listener.is_selected(&reference, kind))
-        {
-            if !admits(translation, &listener.namespaces, reference.namespace_or(&own), &own) {
+        for listener in &parent.listeners {
+            let is_selected = listener.shared && listener.is_selected(reference, &input.item.kind);
+            if !is_selected || !admits(translation, &listener.namespaces, namespace, own) {
                 continue;
             }
+
             // An invalid listener keeps its hosts, so that their requests reach no wider Ingress.
             let is_checked =
                 input.settings.untrusted_tenants && (!listener.is_unused || reference.kind == "ListenerSet");
-            let is_protected = has_access_control(translation, &parent, &reference, &own, listener)?;
-            for host in listener.names(&hostnames) {
-                if !is_checked || tenants::competes_with_ingresses(translation, &parent.gateway, listener, host, &own)?
-                {
+            let is_protected = has_access_control(translation, &parent, reference, own, listener)?;
+            for host in listener.names(hostnames) {
+                if !is_checked || tenants::competes_with_ingresses(translation, &parent.gateway, listener, host, own)? {
                     names.extend(claimed_names(host, &challenges));
                     protected.extend(claimed_names(host, &challenges).into_iter().filter(|_| is_protected));
                 }
             }
         }
+
         if !names.is_empty() {
-            let entry = status_entry(given, &input.settings);
-            parents.push(ParentNames {
-                entry,
-                gateway: parent.gateway,
+            let parent = ParentNames {
+                entry: given.status_entry(&input.settings.controller),
+                gateway: parent.gateway.clone(),
                 names,
                 takes_any_host: false,
-                protected,
-            });
+            };
+            parents.push(RequestedNames { parent, protected });
         }
     }
     Ok(parents)
@@ -332,99 +321,38 @@ fn has_access_control(
                 .map(|policy| (namespace, policy.name.clone())),
         );
     }
-    // A policy whose unit has failed emits nothing, and closes its routes.
-    Ok(keys
-        .into_iter()
-        .any(|key| RESTRICTS_ACCESS.find(translation, key) != Some(false)))
-}
 
-fn status_entry(given: &Value, settings: &GatewaySettings) -> Value {
-    let mut reference = Map::from_iter([
-        ("group".to_owned(), GROUP.into()),
-        ("kind".to_owned(), "Gateway".into()),
-    ]);
-    reference.extend(read::<Map<String, Value>>("spec.parentRefs", given).unwrap_or_default());
-    json!({ "parentRef": reference, "controllerName": settings.controller })
-}
-
-/// Returns the names that an Ingress serves. Those that are only in `spec.tls` do not count.
-fn ingress_names(spec: &Value, options: &Value) -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
-    let rules = items(&spec["rules"]);
-    if rules.is_empty() && spec["defaultBackend"].is_object() {
-        names.insert(String::new());
-    }
-    for rule in rules {
-        let host = rule["host"].as_str().unwrap_or_default();
-        let paths = items(&rule["http"]["paths"]).iter().map(|path| &path["path"]);
-        let challenges = if spec["defaultBackend"].is_null() {
-            challenge_paths(paths)
-        } else {
-            Vec::new()
-        };
-        names.extend(claimed_names(host, &challenges));
-        if options["www-redirect"] == true && !host.is_empty() && challenges.is_empty() {
-            names.extend(claimed_names(
-                &host
-                    .strip_prefix("www.")
-                    .map_or_else(|| format!("www.{host}"), str::to_owned),
-                &[],
-            ));
+    for key in keys {
+        // A policy whose unit has failed emits nothing, and closes its routes.
+        if RESTRICTS_ACCESS.first(translation, key)? != Some(false) {
+            return Ok(true);
         }
     }
-    let others = ["host-aliases", "redirect-from"]
-        .into_iter()
-        .flat_map(|name| items(&options[name]));
-    names.extend(
-        others
-            .filter_map(Value::as_str)
-            .flat_map(|host| claimed_names(host, &[])),
-    );
-    names
-}
-
-/// Returns the names for which an Ingress has a certificate. `served` is the result of [`ingress_names`].
-fn certified_names<'a>(spec: &'a Value, served: &'a BTreeSet<String>) -> BTreeSet<&'a str> {
-    let is_alias = |name: &str| items(&spec["rules"]).iter().all(|rule| rule["host"] != name);
-    let mut names = BTreeSet::new();
-    for tls in items(&spec["tls"])
-        .iter()
-        .filter(|tls| tls["secretName"].as_str().is_some_and(|secret| !secret.is_empty()))
-    {
-        let hosts = items(&tls["hosts"]);
-        names.extend(hosts.iter().filter_map(Value::as_str));
-        names.extend(
-            served
-                .iter()
-                .map(String::as_str)
-                .filter(|name| hosts.is_empty() || is_alias(name)),
-        );
-    }
-    names
+    Ok(false)
 }
 
 /// Returns whether a route has only ACME challenges on a host, and the operator grants its namespace all of them.
-pub(crate) fn has_granted_challenges(translation: &mut Translation, namespace: &str, host: &str, spec: &Value) -> bool {
+pub(crate) fn has_granted_challenges(
+    translation: &mut Translation,
+    namespace: &str,
+    host: &str,
+    spec: &RouteSpec,
+) -> bool {
     let challenges = route_challenges(spec);
     let is_granted = |path: &&str| owners::is_granted(translation, namespace, host, path);
     !challenges.is_empty() && !host.is_empty() && !host.starts_with('*') && challenges.iter().all(is_granted)
 }
 
-fn route_challenges(spec: &Value) -> Vec<&str> {
-    let paths = items(&spec["rules"])
-        .iter()
-        .flat_map(|rule| match items(&rule["matches"]) {
-            [] => vec![&Value::Null],
-            matches => matches.iter().map(|matching| &matching["path"]["value"]).collect(),
-        });
-    challenge_paths(paths)
+fn route_challenges(spec: &RouteSpec) -> Vec<&str> {
+    let matches = spec.outlines().flat_map(|rule| &rule.matches);
+    challenge_paths(matches.map(|matching| matching.path.value.as_str()))
 }
 
 /// Returns the paths if all of them are those of ACME challenges.
-fn challenge_paths<'a>(paths: impl Iterator<Item = &'a Value>) -> Vec<&'a str> {
+pub(super) fn challenge_paths<'a>(paths: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let syntax = regex!(r"^/\.well-known/acme-challenge/[A-Za-z0-9_-]{1,128}$");
     paths
-        .map(|path| path.as_str().filter(|path| syntax.is_match(path)))
+        .map(|path| syntax.is_match(path).then_some(path))
         .collect::<Option<_>>()
         .unwrap_or_default()
 }
@@ -441,4 +369,18 @@ pub(super) fn claimed_names(host: &str, challenges: &[&str]) -> Vec<String> {
 
 fn claimed_host(name: &str) -> &str {
     name.split_once('/').map_or(name, |(host, _)| host)
+}
+
+// === impl HostClaim ===
+
+impl HostClaim {
+    pub(super) fn for_ingress(metadata: &Metadata, is_protected: bool) -> Self {
+        Self {
+            object: format!("Ingress {}", metadata.id()),
+            namespace: metadata.namespace.clone(),
+            created: metadata.created().to_owned(),
+            gateway: None,
+            is_protected,
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Assigns each name on the shared ports to the Ingresses or to a Gateway, and reports conflicts on the losing objects.
 
-use crate::translation::{Collection, Detail, Finding, Metadata, Phase, Reason, Result, Translation, parse};
+use crate::translation::{Collection, Detail, Finding, Metadata, Phase, Reason, Result, Translation};
 use serde_json::json;
 
 use super::{
@@ -16,6 +16,7 @@ use crate::{
         conditions::{Conditions, PROGRAMMED, Problem},
         objects::GatewayInput,
         permissions::with_wildcards,
+        route::{RouteInput, objects::ObjectHead},
     },
     ingress::owners::{CLAIMED_HOSTS, foreign},
 };
@@ -31,8 +32,8 @@ const INGRESSES: &str = "-";
 ///
 /// An older protected Ingress wins if it has the name's wildcard. A protected Ingress with the same name in the route's
 /// namespace wins even if it is newer, unless [`displaces_older_routes`] is true for it.
-pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (name,): (String,) = parse(&input.item)?;
+pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput<(String,)>) -> Result<()> {
+    let (name,) = input.item;
     let Some(route) = ROUTE_CLAIMS.first(translation, (&name,))? else {
         return Ok(());
     };
@@ -41,6 +42,7 @@ pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) ->
     if let Some(gateway) = &host_owner.gateway {
         keep_listener_certificate(translation, gateway, &name)?;
     }
+    moving::publish_migrations(translation, &name)?;
     HOST_OWNERS.emit(translation, (name,), &host_owner);
     Ok(())
 }
@@ -80,11 +82,11 @@ fn displaces_older_routes(translation: &mut Translation, name: &str, ingress: &H
 }
 
 /// Declares the entries for the names that stay with an Ingress, and warns about those that a Gateway owns.
-pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
+pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput<ObjectHead>) -> Result<()> {
+    let metadata = input.item.metadata()?;
     let mut names = INGRESS_NAMES.first(translation, (metadata.id(),))?.unwrap_or_default();
     if input.settings.untrusted_tenants {
-        names.extend(exposed_names(translation, &metadata, &names)?);
+        names.extend(exposed_names(translation, metadata, &names)?);
     }
 
     for name in names {
@@ -119,7 +121,7 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
         let is_foreign = gateway_owned_names(translation, &name)?
             .first()
             .is_some_and(|(_, host_owner)| host_owner.namespace != metadata.namespace);
-        if is_foreign && owner_against_ingress(translation, metadata, &name).is_none() {
+        if is_foreign && owner_against_ingress(translation, metadata, &name)?.is_none() {
             exposed.push(name);
         }
     }
@@ -127,10 +129,11 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
 }
 
 /// Declares the entries for the names that a route's Gateway owns, and reports a conflict for each of the others.
-pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    let object = format!("{} {}", input.kind(), metadata.id());
+pub(crate) fn route_entries(translation: &mut Translation, input: RouteInput) -> Result<()> {
+    let metadata = input.item.metadata()?;
+    let object = format!("{} {}", input.item.kind, metadata.id());
     let parents = ROUTE_NAMES.first(translation, (object,))?.unwrap_or_default();
+
     let mut gateway_owned = Vec::new();
     let mut ingress_owned = Vec::new();
     for ParentNames {
@@ -147,8 +150,9 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
         }));
         let mut conflicts = Vec::new();
         for name in names {
+            let foreign_owner = owner_against_route(translation, metadata, &name)?;
             if !name.contains('/')
-                && owner_against_route(translation, &metadata, &name).is_none()
+                && foreign_owner.is_none()
                 && find_host_owner(translation, &name)?.is_some_and(|host_owner| host_owner.gateway.is_none())
             {
                 ingress_owned.push(GatewayHost {
@@ -156,8 +160,9 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
                     gateway: gateway.clone(),
                 });
             }
-            if let Some(owner) = owner_against_route(translation, &metadata, &name) {
-                translation.warn(&foreign::conflict(&metadata, &name, &owner).at("spec.hostnames"));
+
+            if let Some(owner) = foreign_owner {
+                translation.warn(&foreign::conflict(metadata, &name, &owner).at("spec.hostnames"));
                 conflicts.push(format!("host {name} is skipped, because {}", owner.reason()));
             } else if let Some(message) = conflict(translation, &gateway, &name)? {
                 translation.warn(&Finding::warning(Reason::RouteConflict, &message, ""));
@@ -166,6 +171,7 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
                 gateway_owned.push((name, gateway.clone()));
             }
         }
+
         if !conflicts.is_empty() {
             let mut conditions = Conditions::default();
             conditions.add(
@@ -176,9 +182,11 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
             translation.status(Phase::Rendered, json!({ "parents": [entry] }));
         }
     }
+
     ingress_owned.sort();
     ingress_owned.dedup();
     moving::publish_moving_hosts(translation, &input, ingress_owned)?;
+
     gateway_owned.sort();
     gateway_owned.dedup();
     for (name, gateway) in gateway_owned.iter().filter(|(name, _)| !name.contains('/')) {

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::translation::{Collection, Metadata, Result, Translation};
 use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Match, PathType, Subject, Target, pattern, regex};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::{
     certificates::replace_certificate,
@@ -17,7 +16,7 @@ use super::{
     holders::parent_wildcard,
 };
 use crate::gateway::{
-    objects::{GatewayInput, items},
+    route::{RouteInput, objects::readable},
     rule::{RouteKind, parse_matches},
 };
 
@@ -38,14 +37,17 @@ const PROTECTED_ROUTE_PATHS: Collection<(String, String, String), Match> =
 /// The paths of each Ingress with access control, by name.
 const PROTECTED_INGRESS_PATHS: Collection<(String,), Vec<Match>> = Collection::new("_gateway-protected-ingress-paths");
 
+/// The set of the names and Gateways for which one namespace has both an Ingress and a route.
+const MIGRATIONS: Collection<(String, String), bool> = Collection::new("_gateway-migrations");
+
 /// A host name of a route, and the Gateway on which the route has it. The empty name stands for all hosts.
-#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct GatewayHost {
     pub(super) name: String,
     pub(super) gateway: String,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SharedRule {
     matches: Vec<Match>,
     access: RuleAccess,
@@ -70,52 +72,37 @@ struct MovedPath {
 }
 
 /// Emits the paths that an Ingress with access control has under a name.
-pub(super) fn protect_paths(translation: &mut Translation, name: &str, spec: &Value) {
-    let rules = items(&spec["rules"]);
-    let has_name = |rule: &Value| rule["host"].as_str().unwrap_or_default() == name;
-    let is_alias = !rules.iter().any(has_name);
-    let paths = rules
-        .iter()
-        .filter(|rule| is_alias || has_name(rule))
-        .flat_map(|rule| items(&rule["http"]["paths"]));
-    let mut matches: Vec<_> = paths.map(ingress_match).collect();
-    matches.extend(spec["defaultBackend"].is_object().then(Match::default));
-    PROTECTED_INGRESS_PATHS.emit(translation, (name,), &matches);
+pub(super) fn protect_paths(translation: &mut Translation, name: &str, matches: &[Match]) {
+    PROTECTED_INGRESS_PATHS.emit(translation, (name,), matches);
 }
 
-/// Returns the match of an Ingress's path. `ImplementationSpecific` gets its widest meaning, a pattern.
-fn ingress_match(path: &Value) -> Match {
-    let kind = match path["pathType"].as_str() {
-        Some("Exact") => PathType::Exact,
-        Some("Prefix") => PathType::Prefix,
-        _ => PathType::Regex,
-    };
-    let text = path["path"].as_str().filter(|text| !text.is_empty()).unwrap_or("/");
-    Match {
-        kind,
-        path: text.to_owned(),
-        ..Match::default()
+/// Emits the Gateways to which a namespace with an Ingress for a name is moving that name.
+pub(super) fn publish_migrations(translation: &mut Translation, name: &str) -> Result<()> {
+    for (_, tenant) in TENANT_CLAIMS.keys(translation, (name,))? {
+        if INGRESS_CLAIMS.contains(translation, (name, format!("any/{tenant}")))
+            && let Some(claim) = TENANT_CLAIMS.first_shared(translation, (name, &tenant))?
+            && let Some(gateway) = &claim.gateway
+        {
+            MIGRATIONS.insert(translation, (name, gateway));
+        }
     }
+    Ok(())
 }
 
 /// Emits the hosts on which a route may serve paths although the Ingresses own them, and the route's protected matches
 /// on those hosts. `ingress_owned` has the candidates, which [`GatewayHost::allows_namespace`] filters.
 pub(super) fn publish_moving_hosts(
     translation: &mut Translation,
-    input: &GatewayInput,
+    input: &RouteInput,
     ingress_owned: Vec<GatewayHost>,
 ) -> Result<()> {
-    let metadata = input.metadata()?;
-    let mut hosts = Vec::new();
-    for host in ingress_owned {
-        if host.allows_namespace(translation, &metadata.namespace)? {
-            hosts.push(host);
-        }
-    }
+    let metadata = input.item.metadata()?;
+    let mut hosts = ingress_owned;
+    hosts.retain(|host| host.allows_namespace(translation, &metadata.namespace));
     if hosts.is_empty() {
         return Ok(());
     }
-    let paths = paths(translation, input, &metadata)?;
+    let paths = paths(translation, input, metadata)?;
     for host in &hosts {
         let GatewayHost { name, gateway } = host;
         let has_ingress = host.has_ingress(translation, &metadata.namespace);
@@ -131,29 +118,27 @@ pub(super) fn publish_moving_hosts(
             }
         }
     }
-    MOVING_ROUTES.emit(translation, route_key(input, &metadata), &hosts);
+    MOVING_ROUTES.emit(translation, route_key(input, metadata), &hosts);
     Ok(())
 }
 
 /// Gives a route the paths that no Ingress has, on a host that the Ingresses hold.
-pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> Result<()> {
     let encoder = crate::entries::Encoder::read(translation)?;
     for route in moved_routes(translation, &input)? {
-        if route.matching.kind != route_model::PathType::Regex || encoder.has_patterns() {
-            encoder.declare(translation, route)?;
-        }
+        encoder.declare(translation, route)?;
     }
     Ok(())
 }
 
 /// Returns the routes that lead from the Ingresses to a route's Gateway.
-pub(super) fn moved_routes(translation: &mut Translation, input: &GatewayInput) -> Result<Vec<route_model::Route>> {
-    let metadata = input.metadata()?;
-    let kind = input.kind();
+pub(super) fn moved_routes(translation: &mut Translation, input: &RouteInput) -> Result<Vec<route_model::Route>> {
+    let metadata = input.item.metadata()?;
+    let kind = &input.item.kind;
     let hosts = MOVING_ROUTES
-        .first(translation, route_key(input, &metadata))?
+        .first(translation, route_key(input, metadata))?
         .unwrap_or_default();
-    let paths = paths(translation, input, &metadata)?;
+    let paths = paths(translation, input, metadata)?;
     let mut routes = Vec::new();
     for host in &hosts {
         // The frontend's rules extract the Gateway from this name. `_` is a safe separator, because no object name has
@@ -207,15 +192,11 @@ pub(super) fn moved_routes(translation: &mut Translation, input: &GatewayInput) 
 }
 
 /// Returns the distinct paths of a route. If its rules have not been translated, all paths count as protected.
-fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadata) -> Result<Vec<MovedPath>> {
+fn paths(translation: &mut Translation, input: &RouteInput, metadata: &Metadata) -> Result<Vec<MovedPath>> {
     let mut rules = RULES.all(translation, route_key(input, metadata))?;
     if rules.is_empty() {
-        let kind = if input.kind() == "GRPCRoute" {
-            RouteKind::Grpc
-        } else {
-            RouteKind::Http
-        };
-        let matches = items(&input.item["spec"]["rules"])
+        let kind = RouteKind::from_name(&input.item.kind);
+        let matches = readable(&input.item.spec.rules)
             .iter()
             .flat_map(|rule| parse_matches(rule, kind));
         rules.push(SharedRule {
@@ -318,8 +299,8 @@ fn match_key(matching: &Match) -> String {
     format!("{:?}:{}:{path}", matching.kind, matching.ignore_case)
 }
 
-fn route_key<'a>(input: &'a GatewayInput, metadata: &'a Metadata) -> (&'a str, &'a str, &'a str) {
-    (input.kind(), &metadata.namespace, &metadata.name)
+fn route_key<'a>(input: &'a RouteInput, metadata: &'a Metadata) -> (&'a str, &'a str, &'a str) {
+    (&input.item.kind, &metadata.namespace, &metadata.name)
 }
 
 // === impl SharedRule ===
@@ -365,20 +346,13 @@ impl GatewayHost {
     ///
     /// A namespace that has deleted its last Ingress cannot be told from an unrelated one. It is allowed only if
     /// another namespace still has an Ingress for the host, and also has a route for it on the same Gateway.
-    fn allows_namespace(&self, translation: &mut Translation, namespace: &str) -> Result<bool> {
+    fn allows_namespace(&self, translation: &mut Translation, namespace: &str) -> bool {
         if self.has_ingress(translation, namespace) {
-            return Ok(true);
+            return true;
         }
+
         let owned_name = self.ingress_owned_name(translation);
-        for (name, tenant) in TENANT_CLAIMS.keys(translation, (owned_name,))? {
-            if self.has_ingress(translation, &tenant) {
-                let claim = TENANT_CLAIMS.first(translation, (name, tenant))?;
-                if claim.is_some_and(|claim| claim.gateway.as_ref() == Some(&self.gateway)) {
-                    return Ok(true);
-                }
-            }
-        }
-        Ok(false)
+        MIGRATIONS.contains(translation, (owned_name, &self.gateway))
     }
 
     /// Returns the name under which the Ingresses own this host: the host itself if one claims it, or else its

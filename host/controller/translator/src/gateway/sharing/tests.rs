@@ -6,13 +6,14 @@ use crate::translation::{
 };
 use serde_json::{Value, json};
 
-use super::{claims, holders, moving};
+use super::{claims, holders, ingress::SharedIngress, moving};
 use crate::gateway::{listeners::MAX_EXCLUSIONS, tests::run};
 
 fn claim_ingress(input: &Value, world: &Value) -> Translated {
     record(world, |translation| {
-        claims::claim_ingress_names(translation, parse(input)?);
-        Ok(())
+        let ingress: SharedIngress = parse(input)?;
+        let claim = claims::HostClaim::for_ingress(&ingress.metadata, input["is_protected"] == true);
+        claims::claim_ingress_names(translation, &ingress, None, &claim)
     })
 }
 
@@ -32,7 +33,7 @@ fn with_route(name: &str) -> Value {
 fn add_ingress(world: &mut Value, namespace: &str, created: &str, host: &str) {
     let metadata = json!({ "namespace": namespace, "name": host, "creationTimestamp": created });
     let spec = json!({ "rules": [{ "host": host }], "tls": [{ "secretName": "own" }] });
-    let input = json!({ "metadata": metadata, "spec": spec, "options": {}, "is_protected": true });
+    let input = json!({ "metadata": metadata, "spec": spec, "is_protected": true });
     claim_ingress(&input, world).publish(world);
     run(holders::assign_host, &json!([host]), world).publish(world);
     run(holders::ingress_entries, &json!({ "metadata": metadata }), world).publish(world);
@@ -102,7 +103,7 @@ fn half_moved(namespace: &str, path: &str, is_protected: bool) -> Value {
     let metadata = json!({ "namespace": namespace, "name": "old", "creationTimestamp": "2019" });
     let spec = json!({ "rules": [{ "host": "a.test", "http": { "paths": [{ "path": path }] } }] });
     let input = json!({
-        "metadata": metadata, "spec": spec, "options": {}, "is_protected": is_protected,
+        "metadata": metadata, "spec": spec, "is_protected": is_protected,
     });
     claim_ingress(&input, &world).publish(&mut world);
     run(holders::assign_host, &json!(["a.test"]), &world).publish(&mut world);
@@ -134,7 +135,9 @@ fn a_namespace_without_an_ingress_takes_paths_only_if_the_holder_is_moving_too()
         let mut claim = world["first _gateway-route-claims a.test"].clone();
         claim["gateway"] = gateway.into();
         world["first _gateway-tenant-claims a.test other"] = claim;
-        assert_eq!(moved_paths(world.clone(), &rules), expected, "{gateway}");
+        let mut assigned = world.clone();
+        run(holders::assign_host, &json!(["a.test"]), &world).publish(&mut assigned);
+        assert_eq!(moved_paths(assigned, &rules), expected, "{gateway}");
     }
 }
 
@@ -204,6 +207,16 @@ fn the_access_control_of_a_namespace_without_an_ingress_replaces_none() {
     let mut world = half_moved("other", "/admin", true);
     world["keys _gateway-tenant-claims a.test"] = json!([["a.test", "other"]]);
     world["first _gateway-tenant-claims a.test other"] = world["first _gateway-route-claims a.test"].clone();
+    run(holders::assign_host, &json!(["a.test"]), &world).publish(&mut world);
     let rules = ["/admin", "/admin/x", "/blog"].map(|path| (json!({ "path": path }), "Own"));
     assert_eq!(moved_paths(world, &rules), json!(["/blog"]));
+}
+
+#[test]
+fn a_malformed_ingress_keeps_its_hosts() {
+    let spec = json!({ "rules": [{ "host": "a.test", "http": 1 }], "tls": "own" });
+    let input = json!({ "metadata": { "namespace": "shop", "name": "old" }, "spec": spec, "is_protected": true });
+
+    let claimed = claim_ingress(&input, &json!({}));
+    assert_eq!(claimed.emitted("_gateway-ingress-names"), [&json!(["a.test"])]);
 }

@@ -4,20 +4,21 @@
 //! before any listener is programmed. A wildcard listener is rejected entirely if it covers a name to which another
 //! namespace has a better claim.
 
-use crate::translation::{Collection, Metadata, Result, Translation, parse};
-use serde_json::Value;
+use crate::translation::{Collection, Parsed, Result, Translation};
 
-use super::{ClaimPhase, GatewayClaims, NEXT_STEP, NamespaceClaim, OwnedName, is_tenant, wider_wildcards};
+use super::{
+    ClaimPhase, ClaimingSpec, GatewayClaims, NEXT_STEP, NamespaceClaim, OwnedName, is_tenant, wider_wildcards,
+};
 use crate::annotations::unenforced::UnenforcedKeys;
 use crate::gateway::{
     claims::ListenerOwner,
     listeners::{ParentListener, RouteParent},
-    objects::{GatewayInput, GatewaySpec, Listener, ProtocolFamily},
-    permissions::{admits, with_wildcards},
+    objects::{ApiObject, GatewayInput, GatewaySpec, Listener, ProtocolFamily, Reference},
+    permissions::{AllowedNamespaces, admits, with_wildcards},
 };
 
-/// The unvalidated `allowedListeners.namespaces` of each Gateway that is shared or allows ListenerSets, by Gateway.
-pub(crate) const GATEWAYS: Collection<(String,), Value> = Collection::new("_gateway-early-gateways");
+/// The `allowedListeners.namespaces` of each Gateway that is shared or allows ListenerSets, by Gateway.
+pub(crate) const GATEWAYS: Collection<(String,), AllowedNamespaces> = Collection::new("_gateway-early-gateways");
 
 /// The claims of tenants' listeners, by Gateway, wildcard and namespace.
 const WILDCARDS: Collection<(String, String, String), NamespaceClaim> = Collection::new("_gateway-set-wildcards");
@@ -29,21 +30,29 @@ const COVERED_HOSTS: Collection<(String, String, String, String), OwnedName> = C
 const OWN_HOSTS: Collection<(String, String, String), String> = Collection::new("_gateway-own-hosts");
 
 /// Emits the listeners of a Gateway, or of a ListenerSet in its namespace, so that routes can claim names on them.
-pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    let spec = input.spec::<GatewaySpec>().unwrap_or_default();
-    let (gateway, owner) = if input.kind() == "ListenerSet" {
-        let gateway = parent(translation, &metadata, &spec).filter(|gateway| !is_tenant(gateway, &metadata.namespace));
-        let Some(gateway) = gateway else { return Ok(()) };
-        (gateway, ListenerOwner::from_set(&metadata))
+pub(crate) fn publish_listeners(
+    translation: &mut Translation,
+    input: GatewayInput<ApiObject<GatewaySpec>>,
+) -> Result<()> {
+    let metadata = input.item.metadata()?;
+    let empty = GatewaySpec::default();
+    let spec = input.item.valid_spec().unwrap_or(&empty);
+
+    let (gateway, owner) = if input.item.kind == "ListenerSet" {
+        let gateway = parent(translation, &metadata.namespace, &spec.parent_ref)?;
+        let Some(gateway) = gateway.filter(|gateway| !is_tenant(gateway, &metadata.namespace)) else {
+            return Ok(());
+        };
+        (gateway, ListenerOwner::from_set(metadata))
     } else {
-        let allowed = spec.allowed_listeners.namespaces("None");
-        if allowed["from"] == "None" && !input.settings.sharing.includes(&metadata.id()) {
+        let allowed = spec.allowed_listeners.namespaces(AllowedNamespaces::None);
+        if allowed == AllowedNamespaces::None && !input.settings.sharing.includes(&metadata.id()) {
             return Ok(());
         }
         GATEWAYS.emit(translation, (metadata.id(),), &allowed);
-        (metadata.id(), ListenerOwner::from_gateway(&metadata))
+        (metadata.id(), ListenerOwner::from_gateway(metadata))
     };
+
     let listeners: Vec<_> = spec
         .listeners
         .iter()
@@ -76,19 +85,29 @@ pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInp
 }
 
 /// Claims the names of a tenant's ListenerSet, or those of a route on the listeners from [`publish_listeners`].
-pub(crate) fn claim_early_hosts(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let metadata = input.metadata()?;
-    if input.kind() != "ListenerSet" {
-        return ClaimPhase::EARLY.for_each_route_host(translation, &input, |translation, gateway_claims, _, name| {
-            gateway_claims.claim(translation, &metadata, name)
+pub(crate) fn claim_early_hosts(translation: &mut Translation, object: ApiObject<ClaimingSpec>) -> Result<()> {
+    let metadata = object.metadata()?;
+    if object.kind != "ListenerSet" {
+        return ClaimPhase::EARLY.for_each_route_host(translation, &object, |translation, gateway_claims, _, name| {
+            gateway_claims.claim(translation, metadata, name)
         });
     }
-    let spec = input.spec::<GatewaySpec>().unwrap_or_default();
-    let gateway = parent(translation, &metadata, &spec).filter(|gateway| is_tenant(gateway, &metadata.namespace));
-    let Some(gateway) = gateway else { return Ok(()) };
+
+    let Some(ClaimingSpec {
+        parent_ref: Parsed(Ok(reference)),
+        listeners: Parsed(Ok(listeners)),
+        ..
+    }) = object.valid_spec()
+    else {
+        return Ok(());
+    };
+    let gateway = parent(translation, &metadata.namespace, reference)?;
+    let Some(gateway) = gateway.filter(|gateway| is_tenant(gateway, &metadata.namespace)) else {
+        return Ok(());
+    };
+
     let gateway_claims = ClaimPhase::EARLY.for_gateway(&gateway);
-    for Listener { hostname, port, .. } in spec
-        .listeners
+    for Listener { hostname, port, .. } in listeners
         .iter()
         .filter(|listener| has_hosts(listener) && !listener.hostname.is_empty())
     {
@@ -100,19 +119,21 @@ pub(crate) fn claim_early_hosts(translation: &mut Translation, input: GatewayInp
             continue;
         }
         if hostname.starts_with('*') {
-            let claim = gateway_claims.new_claim(translation, &metadata, hostname)?;
+            let claim = gateway_claims.new_claim(translation, metadata, hostname)?;
             WILDCARDS.emit(translation, (&gateway, hostname, &metadata.namespace), &claim);
             ClaimPhase::EARLY.names.insert(translation, (&gateway, hostname));
         } else {
-            gateway_claims.claim(translation, &metadata, hostname)?;
+            gateway_claims.claim(translation, metadata, hostname)?;
         }
     }
     Ok(())
 }
 
 /// Rejects the wildcards of ListenerSets that would take a name from its namespace.
-pub(crate) fn reject_covering_wildcards(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (gateway, name): (String, String) = parse(&input.item)?;
+pub(crate) fn reject_covering_wildcards(
+    translation: &mut Translation,
+    (gateway, name): (String, String),
+) -> Result<()> {
     let gateway_claims = ClaimPhase::EARLY.for_gateway(&gateway);
     let mut wider_claims = Vec::new();
     for wildcard in wider_wildcards(&name) {
@@ -178,7 +199,7 @@ pub(crate) fn host_conflicts(
 pub(crate) fn own_hosts(
     translation: &mut Translation,
     gateway: &str,
-    port: &Value,
+    port: u64,
     wildcard: &str,
 ) -> Result<Vec<String>> {
     OWN_HOSTS.all(translation, (gateway, port.to_string(), wildcard))
@@ -241,13 +262,17 @@ fn wildcard_claims(
 }
 
 /// Returns the Gateway of a ListenerSet, if it allows the set.
-fn parent(translation: &mut Translation, metadata: &Metadata, spec: &GatewaySpec) -> Option<String> {
-    let reference = &spec.parent_ref;
-    let own = &metadata.namespace;
-    let gateway = format!("{}/{}", reference.namespace_or(own), reference.name);
-    let allowed = GATEWAYS.find(translation, (&gateway,))?;
-    let is_gateway = reference.is_gateway_api() && reference.kind_or("Gateway") == "Gateway";
-    (is_gateway && admits(translation, &allowed, reference.namespace_or(own), own)).then_some(gateway)
+fn parent(translation: &mut Translation, own: &str, reference: &Reference) -> Result<Option<String>> {
+    if !reference.is_gateway_api() || reference.kind_or("Gateway") != "Gateway" {
+        return Ok(None);
+    }
+
+    let namespace = reference.namespace_or(own);
+    let gateway = format!("{namespace}/{}", reference.name);
+    let Some(allowed) = GATEWAYS.first_shared(translation, (&gateway,))? else {
+        return Ok(None);
+    };
+    Ok(admits(translation, &allowed, namespace, own).then_some(gateway))
 }
 
 fn has_hosts(listener: &Listener) -> bool {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Collection, Finding, Reason, Result, Translation, parse};
-use serde_json::json;
+use crate::translation::{Collection, Finding, Reason, Result, Translation};
+use haptic_model::translation::MapEntries;
 
 use super::{ClaimPhase, OwnedName, is_tenant, owner, wider_wildcards};
 use crate::entries;
@@ -42,8 +42,8 @@ pub(super) fn publish_wide_route(
 
 /// Declares a final catch-all target for a name on each listener where its unmatched requests would otherwise fall
 /// through to the routes of another tenant.
-pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (gateway, name): (String, String) = parse(&input.item)?;
+pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput<(String, String)>) -> Result<()> {
+    let (gateway, name) = input.item;
     let mut seen = BTreeSet::new();
     for wildcard in wider_wildcards(&name).chain((!name.is_empty()).then(String::new)) {
         if ClaimPhase::FINAL
@@ -85,11 +85,16 @@ pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -
 
 /// Ends the search for a route at a name. The candidate follows all routes of the line `/`.
 fn end_search(translation: &mut Translation, listener: &str, name: &str, target: &str) {
-    let entry = json!({
-        "key": format!("{listener}|{name}|/"), "value": target, "join": "^", "order": [2], "guard": true,
-        "overflow": entries::overflow(),
-    });
-    translation.call("map_entry", "routes.map", entry);
+    let entry = MapEntries {
+        value: target.to_owned(),
+        join: Some('^'),
+        order: vec![2],
+        guard: true,
+        overflow: Some(entries::OVERFLOW),
+        ..MapEntries::default()
+    };
+    translation.declare_entry("routes.map", format!("{listener}|{name}|/"), &entry);
+
     if name.starts_with("*.") {
         entries::WILDCARD_LISTENERS.insert(translation, ("routes.map", listener));
     }
@@ -112,7 +117,8 @@ pub(super) fn check_wide_route(
         return Ok(true);
     }
     // If the unit that claims the route's names has failed, the hosts of other namespaces are not isolated from it.
-    if !WIDE_ROUTES.contains(translation, (gateway, name, namespace, &listener.id)) {
+    // Keys are counted, so that a further route with this name changes no result.
+    if WIDE_ROUTES.count_keys(translation, (gateway, name, namespace, &listener.id))? == 0 {
         let message = format!(
             "host {} is skipped, because the route's names cannot be claimed",
             or_default(name, "*")

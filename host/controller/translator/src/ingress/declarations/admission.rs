@@ -1,33 +1,37 @@
-//! Decides whether the routes of an Ingress with annotations are closed, and reads its basic annotations.
+//! Decides whether the routes of an Ingress with annotations are closed, and which settings all its backends have.
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Finding, Metadata, PartLabel, Query, Result, Stop, Translation, annotation_field, to_text};
+use crate::translation::{
+    Finding, Metadata, PartLabel, Result, Stop, Translation, annotation_field,
+    settings::{HSTS, HTTPS_REDIRECT, PUBLIC_HTTPS_PORT},
+};
+use haptic_model::MinorVersion;
 use serde_json::{Value, json};
 
 use crate::{
     annotations::{
-        basic,
+        has_options_for_all,
+        plain::PlainOptions,
         unenforced::{Protection, UnenforcedKeys},
         unhandled,
     },
-    backends::{
-        Backend, BackendKind,
-        rules::{BackendRules, HaproxyVersion},
-    },
+    backends::{Backend, BackendKind, DEFAULT_BALANCE, rules::BackendRules},
     ingress::{
         guards::{CloseCondition, IngressPathCloser},
         marks::HostMarks,
         plan::PlanContext,
-        summary::{IngressSummary, SUMMARIES},
+        summary::{self, IngressSummary},
         target::TargetSettings,
     },
     is_default,
-    options::{OptionMap, Options},
+    options::OptionMap,
     policies::ingress::AppliedPolicies,
 };
 
 const FIELD: &str = "metadata.annotations";
+/// The rules with a user's own text. All others can always be printed.
+const TEXT_RULES: [&str; 3] = ["note", "directives", "check_request"];
 
 /// What is needed to apply the annotations of an Ingress.
 pub(super) struct IngressAnnotations<'a> {
@@ -51,11 +55,13 @@ pub(super) struct AppliedAnnotations {
     pub(super) is_canary: bool,
     pub(super) protection: Protection,
     pub(super) is_like_nginx: bool,
+    /// The options from which `backend` is built.
+    pub(super) plain: PlainOptions,
     /// The settings that all its backends have.
     pub(super) backend: Backend,
     /// The settings of its backends for TLS passthrough.
     pub(super) passthrough: Option<Backend>,
-    pub(super) haproxy: HaproxyVersion,
+    pub(super) haproxy: MinorVersion,
 }
 
 impl<'a> IngressAnnotations<'a> {
@@ -65,9 +71,9 @@ impl<'a> IngressAnnotations<'a> {
         ingress: &IngressPathCloser<'_>,
         policies: &'a AppliedPolicies,
     ) -> Result<Self> {
-        let summary = match SUMMARIES.first(translation, (&metadata.namespace, &metadata.name))? {
+        let summary = match summary::for_version(translation, metadata, ingress.spec, policies)? {
             Some(summary) => summary,
-            None if ingress.has_facts && (!ingress.annotations.is_empty() || translation.has_options_for_all()?) => {
+            None if !ingress.annotations.is_empty() || has_options_for_all(translation)? => {
                 IngressSummary::failed(ingress.annotations)
             }
             None => IngressSummary::default(),
@@ -105,8 +111,6 @@ impl<'a> IngressAnnotations<'a> {
         // This comes first, so that a protected Ingress is closed if any later step fails.
         if summary.guarded || policies.is_closed {
             path_closer.close(translation, CloseCondition::Failed)?;
-        } else if !path_closer.has_facts {
-            path_closer.close(translation, CloseCondition::FailedAndRestricted)?;
         }
         translation.revoke_failure_snippet();
 
@@ -117,20 +121,20 @@ impl<'a> IngressAnnotations<'a> {
         if is_closed && !summary.guarded && !policies.is_closed {
             path_closer.close(translation, CloseCondition::Failed)?;
         }
-        let basic = if is_closed {
+
+        let backend = if is_closed {
             None
         } else {
-            read_or_close(translation, annotations, &summary, allowed)?
+            build_or_close(translation, &summary, allowed)?
         };
-        let is_closed = basic.is_none();
-        let mut backend = basic.unwrap_or_default();
+        let is_closed = backend.is_none();
+        let mut backend = backend.unwrap_or_default();
         backend.secret_fields = secret_fields(&summary, annotations);
         let is_like_nginx = summary.has(|options| options.like_nginx);
         backend.by_target_port = is_like_nginx;
-        if summary.passthrough.is_some() && !is_closed {
-            backend.policy.insert("passthrough".to_owned(), "true".into());
-        }
-        let passthrough = backend.policy.contains_key("passthrough").then(|| Backend {
+
+        let is_passthrough = !is_closed && (summary.passthrough.is_some() || summary.plain.has_passthrough());
+        let passthrough = is_passthrough.then(|| Backend {
             kind: BackendKind::Tcp,
             balance: backend.balance.clone(),
             keywords: backend
@@ -144,18 +148,19 @@ impl<'a> IngressAnnotations<'a> {
         });
         let is_canary = summary.is_canary();
 
-        let balance = backend.balance.as_deref().unwrap_or(basic::DEFAULT_BALANCE).to_owned();
+        let balance = backend.balance.as_deref().unwrap_or(DEFAULT_BALANCE).to_owned();
         let settings = TargetSettings {
-            https_redirect: translation.setting("https_redirect")?,
-            public_https_port: translation.setting("public_https_port")?,
-            hsts: translation.setting("hsts")?,
+            https_redirect: HTTPS_REDIRECT.value(translation)?,
+            public_https_port: PUBLIC_HTTPS_PORT.value(translation)?.unwrap_or(443),
+            hsts: HSTS.value(translation)?,
         };
-        let haproxy = translation.get(Query::haproxy_version())?;
+        let haproxy = translation.host.haproxy_version()?;
+        let plain = summary.plain.clone();
         let context = Some(PlanContext {
             summary,
             is_closed,
             balance,
-            is_passthrough: passthrough.is_some(),
+            is_passthrough,
             settings,
             marks,
             keeps_options: false,
@@ -166,6 +171,7 @@ impl<'a> IngressAnnotations<'a> {
             is_canary,
             protection,
             is_like_nginx,
+            plain,
             backend,
             passthrough,
             haproxy,
@@ -187,15 +193,14 @@ fn secret_fields(summary: &IngressSummary, annotations: &OptionMap) -> BTreeMap<
     fields
 }
 
-/// Reads the basic annotations. An error normally fails the Ingress. For a protected Ingress, it returns `None`
+/// Returns the settings of all backends. An error normally fails the Ingress. For a protected Ingress, it returns `None`
 /// instead, so that the routes stay and respond with 403.
-fn read_or_close(
+fn build_or_close(
     translation: &mut Translation,
-    annotations: &OptionMap,
     summary: &IngressSummary,
     allowed: AllowedFeatures,
 ) -> Result<Option<Backend>> {
-    match read_basic(translation, annotations, allowed) {
+    match build_backend(summary, allowed) {
         result if !summary.protected || summary.passthrough.is_some() => result.map(Some).map_err(Stop::Failed),
         Err(finding) => {
             translation.warn(&Finding {
@@ -205,7 +210,7 @@ fn read_or_close(
             Ok(None)
         }
         Ok(backend) => {
-            let rules = BackendRules::for_backend(&backend, HaproxyVersion::default());
+            let rules = BackendRules::for_backend(&backend, MinorVersion::default());
             let printed = translation.try_part(PartLabel::new(FIELD), |translation| {
                 check_printable(translation, &rules)
             })?;
@@ -220,62 +225,26 @@ pub(super) fn check_printable(translation: &mut Translation, rules: &BackendRule
         return Ok(());
     }
 
-    translation.get(Query::new("rules", "", json!([rules])))
+    let rules = json!(rules);
+    if TEXT_RULES.iter().all(|name| rules.get(name).is_none()) {
+        return Ok(());
+    }
+    translation.evaluate("_printable-rules", json!({ "rules": rules }))
 }
 
-fn read_basic(
-    translation: &mut Translation,
-    annotations: &OptionMap,
-    allowed: AllowedFeatures,
-) -> std::result::Result<Backend, Finding> {
-    if !annotations.keys().any(|key| basic::is_basic(key)) {
-        return Ok(Backend::default());
+fn build_backend(summary: &IngressSummary, allowed: AllowedFeatures) -> std::result::Result<Backend, Finding> {
+    if let Some(failure) = &summary.failure {
+        return Err(failure.clone());
     }
-    let read = basic::parse(annotations);
-    read.warnings.iter().for_each(|finding| translation.warn(finding));
-    let given = |name: &str| {
-        annotations
-            .get(&format!("haptic.rs/{name}"))
-            .filter(|value| !value.is_null() && *value != "")
-    };
-    if let Some(error) = read.policy_error {
-        return Err(error);
-    } else if read.policy.contains_key("passthrough") && !allowed.passthrough {
+    if summary.plain.has_passthrough() && !allowed.passthrough {
+        let message = "annotation haptic.rs/tls-passthrough is not enabled";
         let hint = "load the library ssl and set extraContext.tls_passthrough";
-        return Err(
-            Finding::invalid("annotation haptic.rs/tls-passthrough is not enabled", hint)
-                .at_annotation("haptic.rs/tls-passthrough"),
-        );
-    } else if given("backend-snippet").is_some() && !allowed.directives {
+        return Err(Finding::invalid(message, hint).at_annotation("haptic.rs/tls-passthrough"));
+    }
+    if summary.plain.has_own_snippet() && !allowed.directives {
         let message = "the setting untrusted_tenants does not allow haptic.rs/backend-snippet";
         return Err(Finding::invalid(message, "remove the annotation").at_annotation("haptic.rs/backend-snippet"));
     }
-    let timeout = |kind| {
-        read.timeouts
-            .iter()
-            .find(|(known, _)| *known == kind)
-            .map(|(_, time)| time.clone())
-    };
-    let rules = Options {
-        timeout_server: timeout("server"),
-        timeout_connect: timeout("connect"),
-        request_header: given("request-header").map(|value| to_text(value).trim().to_owned()),
-        backend_snippet: given("backend-snippet").map(to_text),
-        ..Options::default()
-    };
-    Ok(Backend {
-        balance: Some(read.balance),
-        policy: read
-            .policy
-            .into_iter()
-            .map(|(field, text)| (field.to_owned(), text.into()))
-            .collect(),
-        keywords: read
-            .has_check
-            .then(|| ("check".to_owned(), true.into()))
-            .into_iter()
-            .collect(),
-        rules: (!rules.is_empty()).then(|| Box::new(rules)),
-        ..Backend::default()
-    })
+
+    Ok(summary.plain.to_backend())
 }

@@ -1,6 +1,6 @@
 //! The routes of an Ingress with their options, from which `haptic migrate convert` writes Gateway API objects.
 
-use crate::translation::{Result, Translation};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{admission::AppliedAnnotations, tls::Certificate};
@@ -9,7 +9,19 @@ use crate::{
     ingress::plan::Plan,
     options::{Options, option_role},
     policies::ingress_defaults,
+    translation::{Result, Setting, Translation},
 };
+
+pub(super) const IS_REQUESTED: Setting<bool> = Setting::new(IngressOutline::SETTING);
+
+/// The report about one Ingress, in the form that the crate `haptic-convert` reads.
+#[derive(PartialEq, Serialize)]
+pub struct IngressOutline(pub Value);
+
+impl IngressOutline {
+    /// The private setting that requests these reports.
+    pub const SETTING: &str = "_ingress_outlines";
+}
 
 /// `own` has the options of an Ingress whose paths have none of their own.
 pub(super) fn build(
@@ -18,7 +30,7 @@ pub(super) fn build(
     applied: &AppliedAnnotations,
     own: &Options,
     certificates: &[Certificate],
-) -> Result<Value> {
+) -> Result<IngressOutline> {
     let defaults: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
     let route_defaults = ingress_defaults::all(translation)?;
     let used = plan
@@ -29,7 +41,8 @@ pub(super) fn build(
     let roles = used
         .flat_map(Options::names)
         .filter_map(|name| Some((option_role(&name)?, name)));
-    Ok(json!({
+
+    Ok(IngressOutline(json!({
         "plan": plan,
         "plain": own,
         "defaults": defaults,
@@ -39,5 +52,5 @@ pub(super) fn build(
         "is_closed": applied.is_closed,
         "is_canary": applied.is_canary,
         "is_passthrough": applied.passthrough.is_some(),
-    }))
+    })))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Finding, Metadata, PartLabel, Reason, Result, Stop, Translation, to_text};
+use crate::translation::{Finding, Metadata, PartLabel, Reason, Result, Stop, Translation};
 use route_model::{CLOSED_BACKEND, Route, Target, text};
 use serde_json::{Value, json};
 
@@ -23,6 +23,7 @@ use crate::{
         backend::BackendVariant,
         guards::closed_routes,
         plan::{AnnotatedPlan, PartialRoute, Plan, PlannedPath},
+        spec::IngressBackend,
     },
     listed,
     options::{OptionMap, Options},
@@ -37,14 +38,15 @@ pub(super) struct RouteBuilder<'a> {
     metadata: &'a Metadata,
     applied: &'a AppliedAnnotations,
     encoder: Encoder,
-    /// The basic options, if a validator reads the route list.
-    pub(super) listed_options: Option<Options>,
+    /// The plain options, if a validator reads the route list.
+    listed_options: Option<Options>,
     /// The position of each backend, by its name.
     positions: BTreeMap<String, usize>,
     backends: Vec<UsedBackend>,
     /// Whether the keys of a Service close its paths, by its name.
     closed_services: BTreeMap<String, bool>,
     parts: Vec<Part>,
+    implicit_routes: Vec<Route>,
 }
 
 /// A backend, and the paths that are skipped if it fails.
@@ -104,45 +106,30 @@ fn encode(
     route: &PartialRoute,
     target: Target,
 ) -> std::result::Result<Vec<EntryGroup>, Finding> {
-    let PartialRoute {
-        name,
-        hosts,
-        matching,
-        claimed,
-        yields,
-    } = route.clone();
-    let targets = vec![target];
-    let checks = Vec::new();
-    let mut route = Route {
-        name,
-        hosts,
-        listener: None,
-        matching,
-        targets,
-        checks,
-        shared: false,
-        claimed,
-        yields,
-    };
     encoder
-        .groups(translation, &mut route)
+        .groups(translation, &mut route.clone().with_target(target))
         .map_err(|problem| Finding::invalid(problem, FIX_ROUTE))
 }
 
 // === impl RouteBuilder ===
 
 impl<'a> RouteBuilder<'a> {
-    pub(super) fn new(metadata: &'a Metadata, applied: &'a AppliedAnnotations, encoder: Encoder) -> Self {
-        Self {
+    pub(super) fn new(
+        translation: &mut Translation,
+        metadata: &'a Metadata,
+        applied: &'a AppliedAnnotations,
+    ) -> Result<Self> {
+        Ok(Self {
             metadata,
             applied,
-            encoder,
-            listed_options: None,
+            encoder: Encoder::read(translation)?,
+            listed_options: listed::is_requested(translation)?.then(|| applied.plain.to_options()),
             positions: BTreeMap::new(),
             backends: Vec::new(),
             closed_services: BTreeMap::new(),
             parts: Vec::new(),
-        }
+            implicit_routes: Vec::new(),
+        })
     }
 
     pub(super) fn add_plan(&mut self, translation: &mut Translation, Plan { paths, annotated }: Plan) -> Result<()> {
@@ -158,6 +145,7 @@ impl<'a> RouteBuilder<'a> {
             } else {
                 self.route(translation, &path, annotated.as_ref(), CanaryUse::Included)
             };
+
             bytes += routed
                 .iter()
                 .flat_map(|(_, groups)| groups)
@@ -167,6 +155,7 @@ impl<'a> RouteBuilder<'a> {
                 let message = format!("the settings of all paths need more than {MAX_BYTES} bytes");
                 return Err(Stop::invalid(message, "split the Ingress, or shorten its lists"));
             }
+
             let without_canary = if routed.as_ref().is_ok_and(|(backends, _)| backends.len() > 1) {
                 self.route(translation, &path, annotated.as_ref(), CanaryUse::Omitted)
                     .ok()
@@ -188,47 +177,43 @@ impl<'a> RouteBuilder<'a> {
             });
             self.add_part(field, routed, closing).without_canary = without_canary.map(|(_, entries)| entries);
         }
-        let Some(annotated) = annotated else {
-            self.add_backend_settings(translation);
-            return Ok(());
-        };
-        for route in annotated.routes {
-            let entries = self.encoder.groups_or_closed(translation, &route.to_string())?;
-            let field = format!("the implicit route for {}", to_text(&route["hosts"][0]));
-            self.parts.push(Part {
-                field,
-                entries,
-                ..Part::default()
-            });
+
+        match annotated {
+            Some(annotated) => self.implicit_routes = annotated.routes.into_iter().map(Route::from).collect(),
+            None => self.add_backend_settings(translation),
         }
         Ok(())
     }
 
     /// Returns whether the Service of a backend asks for access control that nothing enforces.
-    pub(super) fn is_closed_by_service(&mut self, translation: &mut Translation, backend: &Value) -> Result<bool> {
-        let Some(ServiceRef { name, .. }) = ServiceRef::parse(backend) else {
+    pub(super) fn is_closed_by_service(
+        &mut self,
+        translation: &mut Translation,
+        backend: &IngressBackend,
+    ) -> Result<bool> {
+        let Some(ServiceRef { name, .. }) = backend.service() else {
             return Ok(false);
         };
-        if let Some(is_closed) = self.closed_services.get(&name) {
+        if let Some(is_closed) = self.closed_services.get(name) {
             return Ok(*is_closed);
         }
 
-        let mut keys = UnenforcedKeys::find_on_service(translation, "Ingress", &self.metadata.namespace, &name)?;
+        let mut keys = UnenforcedKeys::find_on_service(translation, "Ingress", &self.metadata.namespace, name)?;
         keys.remove_copies_of(self.metadata);
         let is_closed = keys.report(translation, self.applied.protection)?;
-        self.closed_services.insert(name, is_closed);
+        self.closed_services.insert(name.clone(), is_closed);
         Ok(is_closed)
     }
 
     /// Sends the TLS connections for each host to its only path.
     pub(super) fn add_passthrough(&mut self, spec: &Spec, settings: &Backend) {
-        for (index, rule) in spec.rules().enumerate() {
-            let service = match rule.paths().collect::<Vec<_>>()[..] {
-                [path] if !rule.host().is_empty() && path.text() == "/" => ServiceRef::parse(&path.backend),
+        for (index, rule) in spec.rules.iter().enumerate() {
+            let service = match rule.paths() {
+                [path] if !rule.host().is_empty() && path.text() == "/" => path.backend.service(),
                 _ => None,
             };
             let routed = service.map(|service| {
-                let mut backend = self.backend(&service, settings.clone());
+                let mut backend = self.backend(service, settings.clone());
                 backend.name.push_str(":tls");
                 let entry = EntryGroup::single("tls-hosts.map", rule.host().to_owned(), backend.name.clone());
                 (vec![backend], vec![entry])
@@ -265,10 +250,15 @@ impl<'a> RouteBuilder<'a> {
                 closing.close(translation, self.encoder, &self.metadata.namespace, &part.field)?;
             }
         }
+
+        for route in self.implicit_routes {
+            let label = PartLabel::new(format!("the implicit route for {}", route.hosts[0]));
+            translation.try_part(label, |translation| self.encoder.declare(translation, route))?;
+        }
         Ok(())
     }
 
-    /// Declares the redirect and the HSTS of an Ingress without options, which `base` looks up by the backend.
+    /// Declares the redirect and the HSTS of an Ingress without options, which are looked up by the backend.
     fn add_backend_settings(&self, translation: &mut Translation) {
         for UsedBackend { backend, .. } in &self.backends {
             let given = |field| backend.policy.get(field).and_then(Value::as_str);
@@ -363,21 +353,23 @@ impl<'a> RouteBuilder<'a> {
             None if !self.applied.is_closed => None,
             _ => return Ok((Target::new(CLOSED_BACKEND), Vec::new())),
         };
-        let service = ServiceRef::parse(&path.backend)
+        let service = path
+            .backend
+            .service()
             .ok_or_else(|| Finding::invalid("a backend of an Ingress must be a Service", "set backend.service"))?;
         let Some((own, annotated, index)) = planned else {
             let misdirected = self.applied.passthrough.as_ref().map(|_| Backend {
                 kind: BackendKind::Misdirected,
                 ..Backend::default()
             });
-            let backend = self.backend(&service, misdirected.unwrap_or_else(|| self.applied.backend.clone()));
+            let backend = self.backend(service, misdirected.unwrap_or_else(|| self.applied.backend.clone()));
             return Ok((Target::new(&backend.name), vec![backend]));
         };
         let with_variant = |service, variant: Option<usize>| {
             self.with_variant(service, variant.map(|index| &annotated.variants[index]))
         };
         let mut target = annotated.targets[index].clone();
-        let mut backends = vec![with_variant(&service, own.variant)];
+        let mut backends = vec![with_variant(service, own.variant)];
         target
             .backend
             .clone_from(own.fallback.as_ref().unwrap_or(&backends[0].name));
@@ -435,12 +427,8 @@ impl<'a> RouteBuilder<'a> {
             name: ingress,
             ..
         } = self.metadata;
-        let port = service
-            .port
-            .get("name")
-            .filter(|name| !name.is_null() && *name != "")
-            .unwrap_or(&service.port["number"]);
-        let name_with = |ingress: &str| [namespace, ingress, &service.name, &to_text(port)].join("_");
+        let port = service.port.to_string();
+        let name_with = |ingress: &str| [namespace, ingress, &service.name, &port].join("_");
         let mut name = name_with(ingress);
         if name.len() > MAX_NAME {
             // Logs and metrics split the name, so only the Ingress's part is shortened.
@@ -454,7 +442,7 @@ impl<'a> RouteBuilder<'a> {
             name,
             namespace: namespace.clone(),
             service: service.name.clone(),
-            port: port.clone(),
+            port: service.port.clone(),
             ..settings
         }
     }

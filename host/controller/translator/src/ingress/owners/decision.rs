@@ -28,7 +28,7 @@ const WIDE_USES: Collection<(String,), WideUse> = Collection::new("_ingress-wide
 const MAX_NAMED: usize = 5;
 
 /// The use of a name that stands for several hosts.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct WideUse {
     name: String,
     owners: BTreeSet<String>,

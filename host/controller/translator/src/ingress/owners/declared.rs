@@ -9,10 +9,12 @@ use serde_json::Value;
 use super::{CERTIFICATE_PREFIX, CLAIMS, Claim, ClaimKind};
 use crate::{
     isolation::SHARED_HOSTS,
-    translation::{Collection, Query, Result, Stop, Translation},
+    translation::{Collection, Result, Setting, Stop, Translation},
 };
 
 const HOST_OWNERS: &str = "host_owners";
+const OWNERS_BY_HOST: Setting<BTreeMap<String, SettingEntry>> = Setting::new(HOST_OWNERS);
+const SHARES_BY_HOST: Setting<BTreeMap<String, Namespaces>> = Setting::new(SHARED_HOSTS);
 
 /// The entries of [`HOST_OWNERS`] whose key is a pattern, by the labels after its `*`.
 const PATTERNS: Collection<(String,), PatternEntry> = Collection::new("_ingress-host-patterns");
@@ -24,7 +26,7 @@ const HAS_PATTERNS: Collection<(), bool> = Collection::new("_ingress-has-host-pa
 const ERRORS: Collection<(), [String; 2]> = Collection::new("_ingress-host-declaration-errors");
 
 /// Names of namespaces. One that ends with `*` stands for all that start with the rest.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Vec<String>", into = "Vec<String>")]
 pub(super) struct Namespaces {
     names: BTreeSet<String>,
@@ -45,7 +47,7 @@ pub(super) struct HostDeclaration {
 }
 
 /// An entry of [`HOST_OWNERS`].
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct SettingEntry {
     owner: Option<String>,
@@ -53,7 +55,7 @@ struct SettingEntry {
     paths: BTreeMap<String, String>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct PatternEntry {
     /// The text before and after the `*`.
     start: String,
@@ -63,11 +65,11 @@ struct PatternEntry {
 
 /// Indexes the patterns, so that the cost of a host does not grow with the number of declarations.
 pub(crate) fn publish(translation: &mut Translation, _: Value) -> Result<()> {
-    let entries: BTreeMap<String, SettingEntry> = translation.setting(HOST_OWNERS)?;
+    let entries = OWNERS_BY_HOST.get(translation)?;
     HAS_PATTERNS.emit(translation, (), &entries.keys().any(|key| key.contains('*')));
 
-    for (key, entry) in entries {
-        if let Some(error) = validate(&key, &entry) {
+    for (key, entry) in &*entries {
+        if let Some(error) = validate(key, entry) {
             ERRORS.emit(translation, (), &error);
         }
 
@@ -76,7 +78,7 @@ pub(crate) fn publish(translation: &mut Translation, _: Value) -> Result<()> {
             let pattern = PatternEntry {
                 start: start.to_owned(),
                 end: end.to_owned(),
-                entry,
+                entry: entry.clone(),
             };
             PATTERNS.emit(translation, (labels,), &pattern);
         } else if entry.owner.is_some() && !key.is_empty() {
@@ -85,7 +87,7 @@ pub(crate) fn publish(translation: &mut Translation, _: Value) -> Result<()> {
                 kind: ClaimKind::Declaration,
                 ..Claim::default()
             };
-            CLAIMS.emit(translation, (&key,), &claim);
+            CLAIMS.emit(translation, (key,), &claim);
         }
     }
     Ok(())
@@ -192,14 +194,14 @@ impl From<Namespaces> for Vec<String> {
 impl HostDeclaration {
     pub(super) fn read(translation: &mut Translation, name: &str) -> Result<Self> {
         let mut declaration = Self {
-            shared_with: translation.get(Query::setting(SHARED_HOSTS).field(&[shared_hosts_key(name)]))?,
+            shared_with: SHARES_BY_HOST.get(translation)?.get(shared_hosts_key(name)).cloned(),
             ..Self::default()
         };
 
         // The most specific entry comes first, because the first owner counts.
         let host = name.trim_start_matches(CERTIFICATE_PREFIX);
         if !host.contains('*') {
-            let exact: Option<SettingEntry> = translation.get(Query::setting(HOST_OWNERS).field(&[host]))?;
+            let exact = OWNERS_BY_HOST.get(translation)?.get(host).cloned();
             declaration.add(exact.unwrap_or_default());
         }
         if host.len() > 253 || HAS_PATTERNS.first(translation, ())? != Some(true) {

@@ -1,15 +1,18 @@
 //! Removes the hosts of other namespaces from an Ingress.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::{CERTIFICATE_PREFIX, CLAIMED_HOSTS, GRANTED_HOSTS, HostOwner, HostState, MOVE_ANNOTATION, OWNERS};
 use crate::{
-    ingress::{Spec, certificates, parent_wildcard},
+    ingress::{
+        Spec, certificates, parent_wildcard,
+        plan::ImplicitRoute,
+        spec::{TextField, TlsHosts},
+    },
     isolation::Isolation,
-    options::OptionMap,
-    translation::{Detail, Finding, Metadata, Reason, Result, Stop, Translation, non_empty},
+    translation::{Detail, Finding, Metadata, Reason, Result, Stop, Translation},
 };
 
 /// The names that an Ingress claims and may not use, or not wholly.
@@ -22,65 +25,78 @@ pub(in crate::ingress) struct ForeignNames {
     certificates: BTreeSet<String>,
 }
 
-/// Returns the spec with the rules and certificates that the namespace may have, or `None` if it may have all.
+/// The hosts of the remaining rules, by the wildcard directly above them.
+type HostsByWildcard = BTreeMap<String, BTreeSet<String>>;
+
+/// Leaves only the rules and certificates that the namespace may have.
 pub(in crate::ingress) fn remove(
     translation: &mut Translation,
     foreign: &ForeignNames,
-    given: &Value,
-    spec: &Spec,
+    spec: &mut Spec,
     isolation: Isolation,
-) -> Result<Option<Value>> {
+) -> Result<()> {
     let has_none = foreign.hosts.is_empty() && foreign.granted.is_empty() && foreign.certificates.is_empty();
     if has_none && isolation != Isolation::Strict {
-        return Ok(None);
+        return Ok(());
     }
 
-    let mut fields: OptionMap = given.as_object().cloned().unwrap_or_default();
-    let mut rules = list(fields.get("rules"));
-    rules.retain(|rule| !foreign.hosts.contains(rule["host"].as_str().unwrap_or_default()));
-    let own_hosts: Vec<&str> = spec
-        .hosts()
-        .filter(|host| !host.is_empty() && !foreign.excludes_certificate(host))
-        .collect();
+    remove_certificates(translation, foreign, spec, isolation)?;
 
-    let mut certificates = Vec::new();
-    for (index, mut tls) in list(fields.get("tls")).into_iter().enumerate() {
-        let rule_hosts = || spec.hosts().filter(|host| !host.is_empty()).map(Value::from).collect();
-        let wanted = non_empty(list(tls.get("hosts"))).unwrap_or_else(rule_hosts);
-        translation.spend_comparisons(wanted.len(), own_hosts.len())?;
+    // Without its rules, the default backend would get all hosts.
+    if !foreign.hosts.is_empty() && spec.served_hosts().iter().all(|host| foreign.hosts.contains(host)) {
+        spec.default_backend = None;
+        spec.ingress_class_name = None;
+    }
+
+    spec.rules.retain(|rule| {
+        let host = rule.host.as_ref().and_then(TextField::as_str);
+        !foreign.hosts.contains(host.unwrap_or_default())
+    });
+    Ok(())
+}
+
+/// Makes each entry of `spec.tls` list the hosts that it may serve, and removes it if there is none.
+fn remove_certificates(
+    translation: &mut Translation,
+    foreign: &ForeignNames,
+    spec: &mut Spec,
+    isolation: Isolation,
+) -> Result<()> {
+    let mut own_hosts = HostsByWildcard::new();
+    for host in spec.named_hosts().filter(|host| !foreign.excludes_certificate(host)) {
+        own_hosts
+            .entry(parent_wildcard(host))
+            .or_default()
+            .insert(host.to_owned());
+    }
+
+    for (index, mut tls) in std::mem::take(&mut spec.tls).into_iter().enumerate() {
         let field = format!("spec.tls[{index}]");
+        let mut wanted = tls.hosts.items().to_vec();
+        if wanted.is_empty() {
+            wanted.extend(spec.named_hosts().map(|host| TextField::Text(host.to_owned())));
+        }
+        translation.spend_names(wanted.len())?;
 
         if wanted.is_empty() && isolation == Isolation::Strict {
             let message = format!("{field} is skipped, because it names no host");
             translation.warn(&Finding::invalid(message, "list its hosts").at(field));
-        } else if wanted.is_empty() {
-            certificates.push(tls);
-        } else if let Some(names) = non_empty(foreign.own_names(wanted, &own_hosts)).filter(|_| tls.is_object()) {
-            tls["hosts"] = names.into();
-            certificates.push(tls);
-        } else if !foreign.granted.is_empty() {
-            let message =
-                format!("{field} is skipped, because a namespace with a granted path has no certificate for the host");
-            let hint = "remove it; the certificate of the host's owner applies";
-            translation.warn(&Finding::warning(Reason::RouteConflict, message, hint).at(field));
-        } else if foreign.hosts.is_empty() {
-            let message = format!("{field} is skipped, because another namespace has the certificate for its wildcard");
-            let hint = "list the hosts of this Ingress instead of the wildcard";
-            translation.warn(&Finding::warning(Reason::RouteConflict, message, hint).at(field));
+            continue;
+        }
+        if wanted.is_empty() {
+            spec.tls.push(tls);
+            continue;
+        }
+
+        let names = foreign.own_names(translation, wanted, &own_hosts)?;
+        if !names.is_empty() {
+            tls.hosts = TlsHosts::List(names);
+            spec.tls.push(tls);
+        } else if let Some(finding) = foreign.skipped_certificate(field) {
+            translation.warn(&finding);
         }
     }
-
-    // Without its rules, the default backend would get all hosts.
-    if !foreign.hosts.is_empty() && spec.served_hosts().iter().all(|host| foreign.hosts.contains(host)) {
-        fields.clear();
-    }
-    fields.insert("rules".to_owned(), rules.into());
-    fields.insert("tls".to_owned(), certificates.into());
-    Ok(Some(fields.into()))
-}
-
-fn list(field: Option<&Value>) -> Vec<Value> {
-    field.and_then(Value::as_array).cloned().unwrap_or_default()
+    Ok(())
 }
 
 /// Returns the finding for a host of another namespace. It is a warning if the host is about to move, so that the
@@ -118,15 +134,20 @@ impl ForeignNames {
             ));
         };
 
+        let mut first_rules = BTreeMap::new();
+        for (index, host) in spec.hosts().enumerate() {
+            first_rules.entry(host).or_insert(index);
+        }
+
         let mut foreign = Self::default();
         let mut granted = None;
         for name in claimed {
-            let owner = OWNERS.first(translation, (&name,))?;
+            let owner = OWNERS.first_shared(translation, (&name,))?;
             let is_admitted = owner.as_ref().is_some_and(|owner| owner.admits(&metadata.namespace));
 
             if let Some(wildcard) = name.strip_prefix(CERTIFICATE_PREFIX) {
                 // The hosts without a certificate of their own keep the operator's.
-                let has_rule = spec.hosts().any(|host| host == wildcard);
+                let has_rule = first_rules.contains_key(wildcard);
                 if !is_admitted || (!has_rule && certificates::is_name_of_default(translation, wildcard)?) {
                     foreign.certificates.insert(wildcard.to_owned());
                 }
@@ -140,7 +161,7 @@ impl ForeignNames {
                     continue;
                 }
 
-                let rule = spec.hosts().position(|host| host == name).filter(|_| !name.is_empty());
+                let rule = first_rules.get(name.as_str()).filter(|_| !name.is_empty());
                 let field = rule.map(|index| format!("spec.rules[{index}].host"));
                 translation.warn(&conflict(metadata, &name, &owner.unwrap_or_default()).at_optional(field));
                 foreign.hosts.insert(name);
@@ -150,16 +171,10 @@ impl ForeignNames {
     }
 
     /// Removes the granted hosts from the routes that an Ingress has besides its paths.
-    pub(in crate::ingress) fn limit_implicit_routes(&self, routes: &mut Vec<Value>) {
-        if self.granted.is_empty() {
-            return;
-        }
-
-        routes.retain_mut(|route| {
-            let Some(hosts) = route["hosts"].as_array_mut() else {
-                return true;
-            };
-            hosts.retain(|host| !self.granted.contains(host.as_str().unwrap_or_default()));
+    pub(in crate::ingress) fn limit_implicit_routes(&self, routes: &mut Vec<ImplicitRoute>) {
+        routes.retain_mut(|implicit| {
+            let hosts = &mut implicit.route.hosts;
+            hosts.retain(|host| !self.granted.contains(host));
             !hosts.is_empty()
         });
     }
@@ -168,25 +183,41 @@ impl ForeignNames {
         self.hosts.contains(host) || self.granted.contains(host)
     }
 
-    /// Returns the names that a certificate may serve. `own_hosts` are those of the remaining rules.
-    fn own_names(&self, wanted: Vec<Value>, own_hosts: &[&str]) -> Vec<Value> {
+    /// Returns the names that a certificate may serve.
+    fn own_names(
+        &self,
+        translation: &mut Translation,
+        wanted: Vec<TextField>,
+        own_hosts: &HostsByWildcard,
+    ) -> Result<Vec<TextField>> {
         let mut names = Vec::new();
         for name in wanted {
             let text = name.as_str().unwrap_or_default();
             if self.certificates.contains(text) || (text.starts_with('*') && self.excludes_certificate(text)) {
-                let covered = own_hosts
-                    .iter()
-                    .filter(|host| **host != text && parent_wildcard(host) == text);
-                names.extend(
-                    covered
-                        .collect::<BTreeSet<_>>()
-                        .into_iter()
-                        .map(|host| Value::from(*host)),
-                );
+                translation.spend_names(own_hosts.get(text).map_or(0, BTreeSet::len))?;
+                let covered = own_hosts.get(text).into_iter().flatten().filter(|host| *host != text);
+                names.extend(covered.cloned().map(TextField::Text));
             } else if !self.excludes_certificate(text) {
                 names.push(name);
             }
         }
-        names
+        Ok(names)
+    }
+
+    /// Returns the finding for a certificate without a name, unless that for a foreign host explains it.
+    fn skipped_certificate(&self, field: String) -> Option<Finding> {
+        if !self.granted.is_empty() {
+            let message =
+                format!("{field} is skipped, because a namespace with a granted path has no certificate for the host");
+            let hint = "remove it; the certificate of the host's owner applies";
+            return Some(Finding::warning(Reason::RouteConflict, message, hint).at(field));
+        }
+        if !self.hosts.is_empty() {
+            return None;
+        }
+
+        let message = format!("{field} is skipped, because another namespace has the certificate for its wildcard");
+        let hint = "list the hosts of this Ingress instead of the wildcard";
+        Some(Finding::warning(Reason::RouteConflict, message, hint).at(field))
     }
 }

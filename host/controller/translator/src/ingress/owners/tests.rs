@@ -28,15 +28,22 @@ fn decide(name: &str, claims: &[&str], mut world: Value) -> Translated {
     translate(publish_owner, &json!([name]), &world)
 }
 
+/// Returns the decision on `a.test`, followed by ` true` if it is a reservation.
+fn decision(decided: &Translated) -> Option<String> {
+    for (function, suffix) in [("decide", ""), ("reserve", " true")] {
+        let mut calls = decided.calls(function).into_iter();
+        if let Some((_, arguments)) = calls.find(|(key, _)| *key == "host a.test") {
+            return Some([arguments["value"].as_str()?, suffix].concat());
+        }
+    }
+    None
+}
+
 /// Returns the namespaces that serve `a.test`. The decision must lead to itself.
 fn users(claims: &[&str], world: &Value) -> String {
     let decided = decide("a.test", claims, world.clone());
     let mut next = world.clone();
-    let decision = decided
-        .lookups
-        .iter()
-        .find_map(|lookup| lookup.strip_prefix("decide host a.test "));
-    if let Some(decision) = decision {
+    if let Some(decision) = decision(&decided) {
         next["recall host a.test"] = decision.trim_end_matches(" true").into();
     }
     if let Some(owner) = claims
@@ -130,13 +137,7 @@ fn an_absent_owner_can_return_until_its_host_is_free() {
 
 #[test]
 fn no_route_loses_its_host_by_the_edits_of_another() {
-    let decision = |claims: &[&str], tenure: &str| {
-        let lookups = decide("a.test", claims, retained(tenure)).lookups;
-        let decision = lookups
-            .iter()
-            .find_map(|lookup| lookup.strip_prefix("decide host a.test "));
-        decision.unwrap().to_owned()
-    };
+    let decision = |claims: &[&str], tenure: &str| decision(&decide("a.test", claims, retained(tenure))).unwrap();
 
     let with_ingress = ["a.test blog - route", "a.test blog -", "a.test shop - route"];
     assert_eq!(decision(&with_ingress, "blog &shop +routes"), "blog &shop +routes");
@@ -216,7 +217,7 @@ fn only_the_owner_and_the_operator_share_a_host() {
         ),
         (json!({ "setting shared_hosts a.test": ["blog"] }), "blog shop"),
         (json!({ "setting shared_hosts a.test": ["*"] }), "blog rival shop"),
-        (json!({ "installation  namespace": "blog" }), "blog shop"),
+        (json!({ "installation namespace": "blog" }), "blog shop"),
     ] {
         assert_eq!(users(&claims, &world), expected, "{world}");
     }
@@ -245,7 +246,7 @@ fn unmatched_requests_reach_another_namespace_only_with_consent() {
             json!({ "collected _ingress-host-shares  rival": [["shop"]] }),
             true,
         ),
-        ("- rival 2", json!({ "installation  namespace": "rival" }), false),
+        ("- rival 2", json!({ "installation namespace": "rival" }), false),
     ] {
         let decided = decide("a.test", &["a.test shop 1", other], world.clone());
         let expected = if is_guarded {

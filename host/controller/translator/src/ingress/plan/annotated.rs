@@ -2,7 +2,7 @@
 
 mod hosts;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::listed;
 use crate::translation::{Metadata, Result, Translation, non_empty};
@@ -17,12 +17,14 @@ use crate::{
     dependencies::{self, Dependent},
     ingress::{
         ServiceRef, Spec, backend,
-        canary::BALANCE_OPTIONS,
+        canary::{BALANCE_OPTIONS, CanaryPath},
+        certificates::TlsIndex,
         facts::NamespaceHosts,
         guards,
         marks::HostMarks,
         paths::{self, IngressPath},
         references::{References, ResolvedReferences, has_endpoints},
+        spec::PathKind,
         target::{self, TargetSettings},
         variables::PolicyTexts,
     },
@@ -44,6 +46,7 @@ struct ScopedOptions {
 struct Planner<'a> {
     metadata: &'a Metadata,
     spec: &'a Spec,
+    tls: TlsIndex<'a>,
     hosts: &'a NamespaceHosts<'a>,
     marks: &'a HostMarks,
     settings: &'a TargetSettings,
@@ -72,18 +75,15 @@ pub(super) fn translate(
         .default_backend_for_all
         .take_if(|_| !may_serve_unknown_hosts);
     let own_hosts = non_empty(spec.served_hosts()).unwrap_or(vec![String::new()]);
-    let wanted = main
-        .options
-        .host_aliases
-        .iter()
-        .flatten()
-        .filter(|alias| !own_hosts.contains(alias))
-        .cloned();
+    let distinct_hosts: BTreeSet<_> = own_hosts.iter().collect();
+    let given_aliases = main.options.host_aliases.iter().flatten();
+    let wanted = given_aliases.filter(|alias| !distinct_hosts.contains(alias)).cloned();
     let aliases = if own_hosts.iter().any(|host| !host.is_empty()) {
         hosts.filter_available(translation, wanted)?
     } else {
         Vec::new()
     };
+
     let references = References {
         namespace: &metadata.namespace,
     };
@@ -116,6 +116,7 @@ pub(super) fn translate(
         resolve(&mut scope, service.closed)?;
         services.insert(name, scope);
     }
+
     let checks = checks.unwrap_or_default();
     publish_dependencies(
         translation,
@@ -123,9 +124,11 @@ pub(super) fn translate(
         &checks,
         [&main].into_iter().chain(services.values()),
     );
+
     let mut planner = Planner {
         metadata,
         spec,
+        tls: TlsIndex::new(translation, spec)?,
         hosts,
         marks: &context.marks,
         settings: &context.settings,
@@ -137,9 +140,6 @@ pub(super) fn translate(
         keeps_options: context.keeps_options,
         annotated: AnnotatedPlan::default(),
     };
-    let path_count = spec.paths().count() + planner.own_hosts.len();
-    let compared = planner.own_hosts.len() + context.marks.count() + spec.count_certificate_hosts();
-    translation.spend_comparisons(path_count, compared)?;
 
     let listed = paths::list(spec, Some(&main.options), &context.marks);
     let matches: Vec<_> = listed
@@ -150,13 +150,15 @@ pub(super) fn translate(
         translation.spend_patterns(matches.iter().map(|(_, matching)| *matching))?;
     }
     checks.report_callbacks(translation, metadata, &matches);
+
     planner.add_roots(translation, &main, &listed)?;
     planner.add_redirects(translation, &main, &listed)?;
     let plan_path = |path: IngressPath<'_>| {
-        let scope = ServiceRef::parse(path.backend).and_then(|service| services.get(&service.name));
+        let scope = path.backend.service().and_then(|service| services.get(&service.name));
         planner.plan(translation, path, scope.unwrap_or(&main))
     };
     let paths: Vec<_> = listed.into_iter().map(plan_path).collect::<Result<_>>()?;
+
     let is_closed = |path: &PlannedPath| {
         path.problem.is_none() && path.target.as_ref().is_some_and(|target| target.index.is_none())
     };
@@ -184,6 +186,11 @@ fn publish_dependencies<'a>(
         &dependent,
         own.chain(checks::dependencies(&checks.defaults)),
     );
+}
+
+/// Returns whether the backend of a Service has no server for requests.
+fn is_down(translation: &mut Translation, namespace: &str, service: &ServiceRef, options: &Options) -> Result<bool> {
+    Ok(!is_on(options.service_upstream) && !has_endpoints(translation, namespace, &service.name)?)
 }
 
 /// Returns the position of an item, and appends it unless it is among the last eight. That is enough, because paths
@@ -276,10 +283,15 @@ impl Planner<'_> {
         resolved: &ResolvedReferences,
     ) -> Result<PathTarget> {
         let namespace = self.hosts.namespace;
-        let service = ServiceRef::parse(path.backend);
+        let service = path.backend.service();
         let facts = self.hosts.facts(translation, host)?;
         translation.spend(scope.copy_steps)?;
-        if self.keeps_options || facts.canary(&path.text).is_some() {
+
+        let mut canary_path = None;
+        if facts.has_canary() && service.is_some() {
+            canary_path = CanaryPath::oldest(translation, namespace, host, &path.text)?;
+        }
+        if self.keeps_options || canary_path.is_some() {
             let lists = [&scope.written_lists.allow_list, &scope.written_lists.deny_list];
             translation.spend(lists.into_iter().flatten().map(Vec::len).sum())?;
         }
@@ -288,34 +300,39 @@ impl Planner<'_> {
             return Ok(PathTarget::default());
         };
         let options = &*options;
-        let canary_path = facts.canary(&path.text).filter(|_| service.is_some());
-        let canary_path = canary_path.filter(|canary_path| {
+        let canary_path = canary_path.as_ref().filter(|canary_path| {
             canary_path.is_protected_by_main(translation, namespace, &scope.as_written(&scope.options))
         });
+
         let mut canary = canary_path.map(|canary_path| canary_path.options.clone());
-        let mut is_down = |service: &ServiceRef| {
-            !is_on(options.service_upstream) && !has_endpoints(translation, namespace, &service.name)
-        };
-        if is_on(options.like_nginx) && canary_path.is_some_and(|canary_path| is_down(&canary_path.service)) {
+        if let Some(canary_path) = canary_path
+            && is_on(options.like_nginx)
+            && is_down(translation, namespace, &canary_path.service, options)?
+        {
             // The canary keeps its backend, so that its first pod needs no reload.
             canary = Some(Options {
                 canary_affinity: Some(false),
                 ..Options::default()
             });
         }
-        let fallback = resolved
-            .fallback
-            .clone()
-            .filter(|_| service.as_ref().is_some_and(is_down));
+
+        let mut fallback = None;
+        if let Some(service) = service
+            && resolved.fallback.is_some()
+            && is_down(translation, namespace, service, options)?
+        {
+            fallback.clone_from(&resolved.fallback);
+        }
+
         let (mut target, findings) = target::build_for_path(&target::TargetInput {
             options,
             references: resolved,
             path: target::Path {
                 text: &path.text,
                 matching: &path.matching,
-                is_prefix: path.path_type == "Prefix",
+                is_prefix: path.kind == PathKind::Prefix,
             },
-            service: service.as_ref(),
+            service,
             canary: canary.as_ref(),
             is_protected: self.is_protected,
             uses_fallback: fallback.is_some(),
@@ -326,6 +343,7 @@ impl Planner<'_> {
             settings: self.settings,
         })?;
         self.checks.complete(translation, &mut target);
+
         // On an alias, nginx's `$server_name` is still the host of the rule.
         let policy = &mut target.policy;
         if is_on(options.like_nginx)
@@ -346,6 +364,7 @@ impl Planner<'_> {
                 resolved.fallback.clone(),
             )?);
         }
+
         let variant = service.and_then(|_| self.variant(options, resolved));
         let index = Some(intern(&mut self.annotated.targets, target));
         let options = self.keeps_options.then(|| scope.as_written(options));

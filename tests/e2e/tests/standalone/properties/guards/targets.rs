@@ -10,7 +10,6 @@ use super::super::client::{Request, status};
 
 /// A configuration with its own limits or its own rules for routing.
 struct Setup {
-    libraries: &'static [&'static str],
     raw_urls: bool,
     /// The name and the text of an operator's snippet.
     snippet: Option<(&'static str, &'static str)>,
@@ -22,12 +21,11 @@ const MAX_HEADER_BYTES: usize = 32_768;
 /// The reserve in a buffer for the edits of a route.
 const RESERVE_BYTES: usize = 16_384;
 const ENGINE: Setup = Setup {
-    libraries: &["annotations"],
     raw_urls: false,
     snippet: None,
     buffer_bytes: MAX_HEADER_BYTES + 6144 + RESERVE_BYTES,
 };
-const SETUPS: [Setup; 5] = [
+const SETUPS: [Setup; 4] = [
     ENGINE,
     Setup {
         raw_urls: true,
@@ -40,11 +38,6 @@ const SETUPS: [Setup; 5] = [
     Setup {
         snippet: Some(("global/50-own", "tune.bufsize 20480")),
         buffer_bytes: 20_480,
-        ..ENGINE
-    },
-    // The routes are closed, because no library enforces their address lists.
-    Setup {
-        libraries: &[],
         ..ENGINE
     },
 ];
@@ -68,10 +61,9 @@ async fn targets_stay_guarded(haproxy: HaproxyBuild) -> Result<()> {
         }
 
         let escaped_too_long = Request::get(HOST, &format!("/admin/{}", "ä".repeat(setup.buffer_bytes / 6 + 1)));
-        let expected = if setup.libraries.is_empty() { 403 } else { 414 };
         assert_eq!(
             status(&escaped_too_long.send_http2(shop.http()).await?),
-            expected,
+            414,
             "{:?}",
             setup.snippet
         );
@@ -148,7 +140,6 @@ impl Setup {
     /// Opens a shop in which exactly `/` and everything below `/admin` are protected.
     async fn open_shop(&self) -> Result<Shop> {
         let shop = Shop::open().await?;
-        shop.add_libraries(self.libraries)?;
         shop.configure(&json!({ "raw_urls": self.raw_urls, "access_log": { "enabled": false } }))?;
         if let Some((name, template)) = self.snippet {
             let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;

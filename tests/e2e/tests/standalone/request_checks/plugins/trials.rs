@@ -47,7 +47,10 @@ async fn broken_version_of_a_handler_does_not_replace_the_working_one() -> Resul
 
     install(&site, "ban", json!({ "grants": { "responses": true } }))?;
     haptic
-        .wait_for_message(seen, &["would close the route ban.test/", "the grant `state`"])
+        .wait_for_message(
+            seen,
+            &["the new version of the plugin `ban` fails", "the grant `state`"],
+        )
         .await;
     still_work("after-grant").await?;
 

@@ -1,18 +1,17 @@
 //! The per-host parts of a plan: aliases, catch-all routes, redirects and certificates.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeSet};
 
 use crate::closing::guard_all_spellings;
 use crate::translation::{Detail, Finding, Reason, Result, Translation};
 use route_model::{PathType, Target, text};
-use serde_json::{Value, json};
 
 use super::{Planner, ScopedOptions};
 use crate::{
     annotations::defaults::DEFAULT_OPTIONS,
     ingress::{
-        certificates, facts::HostFacts, owners, parent_wildcard, paths::IngressPath, plan::implicit, redirects,
-        references::ResolvedReferences,
+        certificates, facts::HostFacts, owners, paths::IngressPath, plan::implicit, redirects,
+        references::ResolvedReferences, spec::IngressBackend,
     },
     options::{HttpsRedirect, Options, is_on},
 };
@@ -99,13 +98,12 @@ impl Planner<'_> {
     }
 
     fn has_own_tls(&self, translation: &mut Translation, host: &str, options: &Options) -> Result<bool> {
-        let covers = |(_, hosts): (_, Vec<&str>)| hosts.contains(&host) || hosts.contains(&&*parent_wildcard(host));
         Ok(match options {
             _ if is_on(options.redirect_by_own_tls) => self.spec.has_tls(),
             _ if host.is_empty() => false,
             _ if is_on(options.like_nginx) => self.spec.has_tls() || self.marks.has_tls(host),
             _ => {
-                self.spec.certificates().any(covers)
+                self.tls.covers(host)
                     || self.hosts.has_tls(translation, host)?
                     || owners::has_certificate(translation, self.hosts.namespace, host)?
             }
@@ -119,44 +117,49 @@ impl Planner<'_> {
         main: &ScopedOptions,
         paths: &[IngressPath<'_>],
     ) -> Result<()> {
-        let is_covered = |host: &String| {
-            let takes_all = |path: &&IngressPath<'_>| path.is_root && path.matching.kind != PathType::Exact;
-            paths
-                .iter()
-                .filter(takes_all)
-                .any(|path| path.host.as_ref() == Some(host))
-        };
+        if !is_on(main.options.like_nginx) {
+            return Ok(());
+        }
+
+        let catch_alls = paths
+            .iter()
+            .filter(|path| path.is_root && path.matching.kind != PathType::Exact);
+        let covered: BTreeSet<_> = catch_alls.filter_map(|path| path.host.as_ref()).collect();
         let mut hosts = self.own_hosts.clone();
-        hosts.retain(|host| is_on(main.options.like_nginx) && text::is_host(host) && !is_covered(host));
+        hosts.retain(|host| text::is_host(host) && !covered.contains(host));
+
         for host in hosts {
-            let mut target = Target::new(implicit::NO_BACKEND);
-            if let Some(resolved) = &main.resolved
-                && let Some(index) = self
-                    .target(
-                        translation,
-                        &host,
-                        &IngressPath::root("", &host, &Value::Null),
-                        main,
-                        resolved,
-                    )?
-                    .index
-            {
-                let is_default = |_: &String| {
-                    DEFAULT_OPTIONS.find_field(translation, (), "fallback-service") == main.options.fallback_service
-                };
-                let default_fallback = resolved.fallback.clone().filter(is_default);
-                let backend = resolved.errors.clone().or(default_fallback).unwrap_or(target.backend);
-                target = Target {
-                    backend,
-                    ..self.annotated.targets[index].clone()
-                };
-            }
+            let target = self.root_target(translation, &host, main)?;
             let names = self.served_names(translation, &host, main)?;
             self.annotated
                 .routes
-                .push(implicit::root(&self.metadata.id(), &names, &target));
+                .push(implicit::root(&self.metadata.id(), names, target));
         }
         Ok(())
+    }
+
+    /// Returns the target for the requests that no path of a host matches.
+    fn root_target(&mut self, translation: &mut Translation, host: &str, main: &ScopedOptions) -> Result<Target> {
+        let Some(resolved) = &main.resolved else {
+            return Ok(Target::new(implicit::NO_BACKEND));
+        };
+        let path = IngressPath::root("", host, &IngressBackend::Empty);
+        let Some(index) = self.target(translation, host, &path, main, resolved)?.index else {
+            return Ok(Target::new(implicit::NO_BACKEND));
+        };
+
+        let mut backend = resolved.errors.as_deref();
+        if backend.is_none() && resolved.fallback.is_some() {
+            let defaults = DEFAULT_OPTIONS.first_shared(translation, ())?;
+            if defaults.is_some_and(|defaults| defaults.fallback_service == main.options.fallback_service) {
+                backend = resolved.fallback.as_deref();
+            }
+        }
+
+        Ok(Target {
+            backend: backend.unwrap_or(implicit::NO_BACKEND).to_owned(),
+            ..self.annotated.targets[index].clone()
+        })
     }
 
     /// Adds the redirects for requests that no path matches.
@@ -168,28 +171,25 @@ impl Planner<'_> {
     ) -> Result<()> {
         let redirects = redirects::list(&self.own_hosts, &main.options);
         let name = self.metadata.id();
-        let route = |host: &str, kind: &str, target: &Target| json!({ "name": name, "shared": true, "hosts": [host], "match": { "type": kind }, "targets": [target] });
         for (source, host, target) in redirects.hosts {
             if self.hosts.is_available(translation, &source)? {
-                self.annotated.routes.push(route(&source, "default", &target));
+                let route = implicit::shared_redirect(&name, &source, PathType::Default, target);
+                self.annotated.routes.push(route);
                 self.annotated.extra_hosts.insert(source, host);
             }
         }
+
         let Some(target) = redirects.root.filter(|_| main.resolved.is_some()) else {
             return Ok(());
         };
-        let has_root = |host: &String| {
-            paths
-                .iter()
-                .any(|path| path.is_root && path.host.as_ref() == Some(host))
-        };
-        let hosts = self
-            .own_hosts
-            .iter()
-            .filter(|host| text::is_host(host) && !has_root(host));
-        self.annotated
-            .routes
-            .extend(hosts.map(|host| route(host, "root", &target)));
+        let roots = paths.iter().filter(|path| path.is_root);
+        let with_root: BTreeSet<_> = roots.filter_map(|path| path.host.as_ref()).collect();
+        for host in &self.own_hosts {
+            if text::is_host(host) && !with_root.contains(host) {
+                let route = implicit::shared_redirect(&name, host, PathType::Root, target.clone());
+                self.annotated.routes.push(route);
+            }
+        }
         Ok(())
     }
 
@@ -203,7 +203,7 @@ impl Planner<'_> {
         }
         if main.resolved.is_some() && main.options.client_ca().is_some() {
             self.annotated.borrowed_certificates =
-                certificates::borrow(translation, self.hosts.namespace, self.spec, &self.own_hosts)?;
+                certificates::borrow(translation, self.hosts.namespace, &self.tls, &self.own_hosts)?;
         }
         let hosts = self
             .own_hosts
