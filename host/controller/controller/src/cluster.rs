@@ -53,7 +53,7 @@ use haptic_stages::{
 };
 use haptic_status::{config_state::ConfigState, own_writes::OwnWrites};
 use thiserror::Error;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -245,7 +245,9 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         }
         Ok(())
     });
-    let shutdown = background.clone();
+    let terms_ended = CancellationToken::new();
+    let shutdown = terms_ended.clone();
+    let (flush_done, flushed) = oneshot::channel();
     let recovery = Recovery::new(shared.clone(), &mut registry.write());
     let config_writer = RetainedConfigWriter::new(shared.gate.loader.modules().clone());
     let mut writer = Writer::new(
@@ -262,6 +264,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
             never = recovery.run() => match never {},
         }
         writer.flush().await;
+        let _ = flush_done.send(());
         Ok(())
     });
     let mut reinitialization = Reinitialization::new(shared.clone());
@@ -281,6 +284,13 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         } => match never {},
     };
     shared.health.stop();
+
+    // The next leader takes over the Secrets, so the last checkpoint is written before the Lease is released.
+    reinitialization.retire().await;
+    terms_ended.cancel();
+    // An error means that the writer has panicked, which `outcome` reports.
+    let _ = flushed.await;
+
     // Release the Lease on every exit path, even in the middle of a hand-over.
     Box::pin(reinitialization.shut_down()).await;
     background.cancel();

@@ -344,6 +344,13 @@ impl Reinitialization {
         }
     }
 
+    /// Ends this replica's term, and keeps the Lease until [`Self::shut_down`].
+    pub(super) async fn retire(&mut self) {
+        for iteration in [&mut self.successor, &mut self.active_iteration].into_iter().flatten() {
+            iteration.retire().await;
+        }
+    }
+
     pub(super) async fn shut_down(mut self) {
         // Stop the successor first, because it may already hold the Lease.
         if let Some(successor) = self.successor.take() {

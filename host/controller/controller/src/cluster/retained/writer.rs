@@ -118,7 +118,7 @@ impl Writer {
         }
     }
 
-    /// Writes a checkpoint that is not due yet. Call it after the last term has ended.
+    /// Writes a checkpoint that is not due yet. Call it between the end of the last term and the release of the Lease.
     pub(crate) async fn flush(&mut self) {
         self.next_checkpoint = Instant::now();
         self.retained_config.expedite();
