@@ -44,14 +44,7 @@ pub fn redacted(text: &str) -> Cow<'_, str> {
 
 /// Redacts a text that comes from `file` or may quote it. That also masks what its templates took from Secrets.
 pub fn redacted_from<'a>(file: &File, text: &'a str) -> Cow<'a, str> {
-    let mut shown = Cow::Borrowed(text);
-    for secret in file.secret_texts.iter() {
-        if shown.contains(&**secret) {
-            shown = shown.replace(&**secret, MASK).into();
-        }
-    }
-
-    match shown {
+    match mask_secret_texts(file, text) {
         Cow::Borrowed(text) => redacted(text),
         Cow::Owned(masked) => redacted(&masked).into_owned().into(),
     }
@@ -86,7 +79,9 @@ pub fn redact_json(json: &mut Value, files: &FileSet) {
             for (name, field) in fields {
                 match (key.as_deref(), field.as_str()) {
                     (Some(key), Some(value)) if name == "value" => {
-                        *field = Value::String(redacted_value(key, &redacted_about(files, value)));
+                        let config = files.get(CONFIG_PATH);
+                        let value = config.map_or(value.into(), |config| mask_secret_texts(config, value));
+                        *field = Value::String(redacted_value(key, &value));
                     }
                     _ => redact_json(field, files),
                 }
@@ -116,6 +111,17 @@ pub fn is_displayable(file: &File) -> bool {
 /// Returns whether `text` contains a PEM private key.
 pub fn has_private_key(text: &str) -> bool {
     text.contains("PRIVATE KEY-----")
+}
+
+/// Masks what the templates of `file` took from Secrets.
+fn mask_secret_texts<'a>(file: &File, text: &'a str) -> Cow<'a, str> {
+    let mut shown = Cow::Borrowed(text);
+    for secret in file.secret_texts.iter() {
+        if shown.contains(&**secret) {
+            shown = shown.replace(&**secret, MASK).into();
+        }
+    }
+    shown
 }
 
 fn mask_hashes(text: &str) -> Cow<'_, str> {

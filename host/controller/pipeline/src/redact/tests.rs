@@ -181,6 +181,19 @@ fn masks_every_fragment_except_address_pages() {
 }
 
 #[test]
+fn map_entry_in_json_keeps_the_names_of_its_headers() {
+    let config = File::new(
+        haptic_model::FilePath::new(CONFIG_PATH).expect("a path"),
+        FileKind::Config,
+        "global\n",
+    );
+    let files = FileSet::from_iter([(config.path.clone(), config)]);
+    let mut op = serde_json::json!({ "key": "a.test/", "value": "b|a/r|request_add=BXgta2V5B2h1bnRlcjIAAA==" });
+    redact_json(&mut op, &files);
+    assert_eq!(op["value"], "b|a/r|request_add=x-key:***");
+}
+
+#[test]
 fn withholds_the_confidential_lines_of_a_manifest_even_if_it_is_broken() {
     for confidential in [
         "kind: Secret\nmetadata: hunter2",
