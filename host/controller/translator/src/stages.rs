@@ -10,7 +10,7 @@ mod step;
 use self::step::{
     Condition::{
         DefaultAnnotations, EarlyClaims, GatewayClasses, GatewayServices, GatewaysWatched, HaproxyIngressKeys,
-        IndexedNeighbours, Isolated, OwnPorts, SharedGateways, UntrustedTenants,
+        IndexedNeighbours, Isolated, OauthPaths, OwnPorts, SharedGateways, UntrustedTenants,
     },
     Run::Template,
     Source::{
@@ -118,7 +118,7 @@ const STAGES: &[Stage] = &[
     ]),
     stage(ANNOTATIONS, "units/40-annotations", &[
         each("_oauth-request", AnnotatedIngresses, unit!(oauth::request)).when(&[HaproxyIngressKeys]),
-        each("_oauth-proxies", Keys(oauth::REQUESTED_PATHS.name()), unit!(oauth::publish)).when(&[HaproxyIngressKeys]),
+        each("_oauth-proxies", Objects(&[Resource::Ingresses]), unit!(oauth::publish)).when(&[OauthPaths]),
         each("_annotations-reader", AnnotatedIngresses, unit!(ingress::summary::publish)),
     ]),
     stage(ANNOTATIONS, "units/42-address-lists", &[

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use super::{Fixture, findings};
 
 const SMALL: usize = 10;
-const LARGE: usize = 10 * SMALL;
+/// The number of a port's listeners that get the cause of a failed bind. Up to it, each adds to the work of a change.
+const REPORTED_LISTENERS: usize = 64;
 /// The limit for the work of ten times the input, in percent.
 const LINEAR: u64 = 1200;
 /// The limit for work that must not depend on the size of the input, in percent.
@@ -66,7 +67,8 @@ fn work_is_linear_for_reference_grants() {
 
 #[test]
 fn work_is_linear_for_listener_sets() {
-    assert_linear_in_tenants(shapes::listener_set);
+    let sets = |size| (0..size).flat_map(shapes::listener_set).collect();
+    assert_linear(REPORTED_LISTENERS, sets, shapes::listener_set, CONSTANT);
 }
 
 #[test]
@@ -77,22 +79,32 @@ fn work_is_linear_for_http_routes() {
 #[test]
 fn work_is_linear_for_the_certificates_of_one_ingress() {
     // The Ingress is one unit, which the renewal of any of its certificates runs again.
-    assert_linear(shapes::ingress_with_certificates, |_| vec![shapes::secret(0)], LINEAR);
+    assert_linear(
+        SMALL,
+        shapes::ingress_with_certificates,
+        |_| vec![shapes::secret(0)],
+        LINEAR,
+    );
 }
 
 /// Checks a shape that repeats the objects of one tenant. The change adds another tenant.
 fn assert_linear_in_tenants(tenant: fn(usize) -> Vec<Value>) {
-    assert_linear(|size| (0..size).flat_map(tenant).collect(), tenant, CONSTANT);
+    assert_linear(SMALL, |size| (0..size).flat_map(tenant).collect(), tenant, CONSTANT);
 }
 
-fn assert_linear(objects: impl Fn(usize) -> Vec<Value>, change: impl Fn(usize) -> Vec<Value>, change_limit: u64) {
+fn assert_linear(
+    size: usize,
+    objects: impl Fn(usize) -> Vec<Value>,
+    change: impl Fn(usize) -> Vec<Value>,
+    change_limit: u64,
+) {
     let libraries = ["ssl", "annotations", "haproxy-ingress", "gateway"];
     let libraries = libraries.map(|name| json!({ "name": name, "bundled": true }));
     let fixture = Fixture(json!({ "libraryRefs": libraries }));
     let renderer = fixture.renderer();
     let installation = Cluster::new(&fixture, &renderer).fuel_after(&[]);
 
-    let [small, large] = [SMALL, LARGE].map(|size| {
+    let [small, large] = [size, 10 * size].map(|size| {
         let mut cluster = Cluster::new(&fixture, &renderer);
         let cold = cluster.fuel_after(&objects(size)) - installation;
         // Units that depend on the first render's decisions may run once more.
@@ -101,7 +113,7 @@ fn assert_linear(objects: impl Fn(usize) -> Vec<Value>, change: impl Fn(usize) -
         Work { cold, change }
     });
 
-    let figures = format!("{small:?} for {SMALL}, {large:?} for {LARGE}");
+    let figures = format!("{small:?} for {size}, {large:?} for ten times as many");
     assert!(small.cold > 0 && small.change > 0, "no unit has run: {figures}");
     assert!(
         100 * large.cold <= LINEAR * small.cold,

@@ -3,23 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::{AnnotationInput, Origin, table::split};
 use crate::{
-    ingress::Spec,
-    translation::{
-        Collection, Metadata, Parsed, Resource, Result, Translation, settings::DEFAULT_ANNOTATIONS, to_text,
-    },
+    ingress::{Ingress, Spec},
+    translation::{Collection, Metadata, Parsed, Resource, Result, Translation},
 };
 
 pub(super) const DEFAULT_PATH: &str = "/oauth2";
 
-/// The paths that the Ingresses of a namespace need, by namespace.
-pub(crate) const REQUESTED_PATHS: Collection<(String,), String> = Collection::new("_oauth-paths");
+/// The set of the namespaces in which an Ingress has the key.
+pub(crate) const NAMESPACES: Collection<(String,), bool> = Collection::new("_oauth-namespaces");
 
-/// The result for each of those paths, by namespace and path.
-const PROXIES: Collection<(String, String), Proxy> = Collection::new("_oauth-proxies");
+/// The Services in those namespaces as `NAME:PORT`, by namespace, path and the name of the Ingress.
+const SERVICES: Collection<(String, String, String), String> = Collection::new("_oauth-services");
 
 /// An Ingress, of which each unit reads one part. Its own unit reports its errors.
 #[derive(Deserialize)]
@@ -34,41 +32,24 @@ struct ServingIngress {
     spec: Parsed<Spec>,
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-struct Proxy {
-    /// `NAME:PORT`, or `None` if no Ingress has the path.
-    service: Option<String>,
-}
-
-/// Emits the path that an Ingress with the key `oauth` needs.
+/// Requests the paths of a namespace if the Ingress has the key `oauth`.
+#[expect(clippy::unnecessary_wraps, reason = "every step returns a result")]
 pub(crate) fn request(translation: &mut Translation, ingress: RequestingIngress) -> Result<()> {
-    let Parsed(Ok(metadata)) = ingress.metadata else {
-        return Ok(());
-    };
-    if !metadata.annotations().any(|(key, _)| split(key).1 == "oauth") {
-        return Ok(());
+    if let Parsed(Ok(metadata)) = ingress.metadata
+        && metadata.annotations().any(|(key, _)| split(key).1 == "oauth")
+    {
+        NAMESPACES.insert(translation, (&metadata.namespace,));
     }
-
-    let defaults = DEFAULT_ANNOTATIONS.get(translation)?;
-    let mut annotations = metadata.annotations().chain(defaults.iter());
-    let path = match annotations.find(|(key, _)| split(key).1 == "oauth-uri-prefix") {
-        Some((_, value)) => to_text(value),
-        None => DEFAULT_PATH.to_owned(),
-    };
-    REQUESTED_PATHS.emit(translation, (&metadata.namespace,), path.trim().trim_end_matches('/'));
     Ok(())
 }
 
-/// Emits the Services for the requested paths of a namespace, so that its Ingresses are read only once.
-pub(crate) fn publish(translation: &mut Translation, (namespace,): (String,)) -> Result<()> {
-    let mut paths = REQUESTED_PATHS.all(translation, (&namespace,))?;
-    paths.sort();
-    paths.dedup();
-
-    let mut services = services_by_path(translation, &namespace)?;
-    for path in paths {
-        let service = services.remove(&path);
-        PROXIES.emit(translation, (&namespace, &path), &Proxy { service });
+/// Emits the Services of an Ingress, if its namespace has requested them.
+#[expect(clippy::unnecessary_wraps, reason = "every step returns a result")]
+pub(crate) fn publish(translation: &mut Translation, Ingress { metadata, spec }: Ingress) -> Result<()> {
+    if NAMESPACES.contains(translation, (&metadata.namespace,)) {
+        for (path, service) in spec.0.iter().flat_map(path_services) {
+            SERVICES.emit(translation, (&metadata.namespace, &path, &metadata.name), &service);
+        }
     }
     Ok(())
 }
@@ -82,10 +63,8 @@ pub(super) fn find_service(
     if let Some((_, service)) = path_services(&input.spec).find(|(own, _)| own == path) {
         return Ok(Some(service));
     }
-    if input.origin != Origin::Defaults
-        && let Some(proxy) = PROXIES.first(translation, (&input.namespace, path))?
-    {
-        return Ok(proxy.service);
+    if input.origin != Origin::Defaults && NAMESPACES.contains(translation, (&input.namespace,)) {
+        return SERVICES.first(translation, (&input.namespace, path));
     }
 
     // No unit requests the paths of the defaults, or of the keys of a Service.

@@ -66,10 +66,12 @@ fn an_invalid_protocol_is_never_served() {
 #[test]
 fn the_oauth_service_is_found_by_its_key() {
     let path = json!({ "path": "/oauth2/", "backend": { "service": { "name": "proxy", "port": { "number": 4180 } } } });
-    let mut world = json!({ "objects ingresses shop": [{ "spec": { "rules": [{ "http": { "paths": [path] } }] } }] });
+    let spec = json!({ "rules": [{ "http": { "paths": [path] } }] });
+    let mut world = json!({});
     let ingress = json!({ "metadata": { "namespace": "shop", "annotations": { "a.test/oauth": "oauth2_proxy" } } });
     translate(oauth::request, &ingress, &world).publish(&mut world);
-    translate(oauth::publish, &json!(["shop"]), &world).publish(&mut world);
+    let serving = json!({ "metadata": { "namespace": "shop", "name": "proxy" }, "spec": spec });
+    translate(oauth::publish, &serving, &world).publish(&mut world);
 
     let found = record(&world, |translation| {
         let tables = vocabularies(translation)?;

@@ -122,6 +122,8 @@ pub(super) enum Condition {
     HaproxyIngressKeys,
     /// An Ingress needs the paths or the certificates of others.
     IndexedNeighbours,
+    /// An Ingress looks for the path of oauth2-proxy.
+    OauthPaths,
     SharedGateways,
     GatewaysWatched,
     /// A GatewayClass belongs to this installation.
@@ -310,6 +312,7 @@ impl Condition {
             Self::DefaultAnnotations => Ok(!DEFAULT_ANNOTATIONS.get(translation)?.is_empty()),
             Self::HaproxyIngressKeys => Ok(annotations::vocabularies(translation)?.contains_key("haproxy-ingress")),
             Self::IndexedNeighbours => Ok(neighbours::REQUESTS.count_keys(translation, ())? > 0),
+            Self::OauthPaths => Ok(annotations::oauth::NAMESPACES.contains(translation, ())),
             Self::SharedGateways => Ok(!SHARED_GATEWAYS.get(translation)?.is_empty()),
             Self::GatewaysWatched => translation.is_watched(Resource::Gateways),
             Self::GatewayClasses => Ok(CLASSES.count_keys(translation, ())? > 0),
