@@ -143,7 +143,10 @@ pub(super) fn for_version(
     let Some(published) = SUMMARIES.first(translation, (&metadata.namespace, &metadata.name))? else {
         return Ok(None);
     };
-    if published.source == Some(digest(&policies.annotations)) {
+    if published
+        .source
+        .is_none_or(|source| source == digest(&policies.annotations))
+    {
         return Ok(Some(published));
     }
 
