@@ -64,6 +64,11 @@ const RACES: &[Race] = &[
         values: ["text/html 106 no-cache", "text/plain 52 "],
     },
 ];
+/// The cases that show a fault of the release. Their own expectations hold the right results.
+const CORRECTED: [&str; 2] = [
+    "native-access.yaml:auth-cache-with-api-keys",
+    "native-access.yaml:many-expensive-hashes",
+];
 /// The headers that describe a page of HAProxy.
 const PAGE_HEADERS: [&str; 3] = ["content-type", "content-length", "cache-control"];
 /// The files that run without a long run or `HAPTIC_CASES`.
@@ -124,7 +129,8 @@ fn load(directory: &str) -> Result<Vec<Source>> {
         let is_sampled =
             source.case.has_default_configuration() && SAMPLE.iter().any(|file| source.label.starts_with(file));
         let needs_only_haproxy = !source.case.oauth2_proxy && !source.mentions("gunicorn");
-        if (wants_all || is_sampled) && needs_only_haproxy && source.case.edited_library.is_none() {
+        let is_comparable = source.case.edited_library.is_none() && !CORRECTED.contains(&source.label.as_str());
+        if (wants_all || is_sampled) && needs_only_haproxy && is_comparable {
             let mut document = source.document.clone();
             document["nginx"] = Value::Null;
             sources.push(source.with_document(&source.label, document)?);
