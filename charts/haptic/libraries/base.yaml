@@ -612,6 +612,38 @@ spec:
             hint="end each of your `log` lines with the level `info`") }}
           {% endif %}
         {% endmacro %}
+    _raw-record:
+      template: |
+        {# The record from which the agent formats a line and counts the request. host/pod/agent/src/output/raw.rs reads it. #}
+        {% from "log-macros" import log_value %}
+        {% set head = ["%ST", "%Ta", "%Tr", "%ts", "%s", "%[var(txn.backend)]", "%[var(txn.route)]", "%[var(txn.haptic_reason)]",
+            "%[var(txn.haptic_unlogged)]", "%[var(txn.hop)]", "%[var(txn.hop_state)]"] %}
+        {# The fields that the agent derives from those, or from a value of their own. #}
+        {% set derived = {"status": none, "reason": none, "duration_ms": none, "response_ms": none, "termination_state": none, "server": none,
+            "namespace": none, "ingress": none, "service": none, "route": none,
+            "time": "%[request_date(ms)]", "queue_ms": "%Tw", "connect_ms": "%Tc", "retries": "%rc"} %}
+        {% set record = namespace(layout=[access_log.format], further=[], saved=[]) %}
+        {% for name, format, kind in _fields %}
+          {% if name in derived %}
+            {% set record.layout = record.layout + [name] %}
+            {% set record.further = record.further + ([derived[name]] if derived[name] else []) %}
+          {% elif name in _saved %}
+            {% set record.layout = record.layout + [name ~ (":sw" if name == "protocol" else ":st")] %}
+            {% set record.saved = record.saved + ["HTTP/%[req.ver]" if name == "protocol" else "%[" ~ _saved[name] ~ "]"] %}
+          {% elif name == "method" %}
+            {% set record.layout = record.layout + ["method:t"] %}
+            {% set record.further = record.further + ["%[" ~ format ~ "]"] %}
+          {% else %}
+            {# HAProxy escapes any other text, because it may have a carriage return. #}
+            {% set record.layout = record.layout + [name ~ {"number": ":n", "word": ":w", "text": ":e"}[kind]] %}
+            {% set record.further = record.further + [result_of(log_value, format, kind)] %}
+          {% endif %}
+        {% endfor %}
+        {% if record.saved %}
+        http-request set-var-fmt(txn.haptic_log) {% for format in record.saved %}{{ format | literal }}{% if not loop.last %}\r,{% endif %}{% endfor +%}
+        {% endif %}
+        {% set fields = head + record.further + (["%[var(txn.haptic_log)]"] if record.saved else []) %}
+        log-format {{ _span }}\r!haptic-raw\r,{% if _fields %}{{ record.layout | join(",") | literal }}{% endif %}{% for format in fields %}\r,{{ format | literal }}{% endfor %}\r.
     _raw-urls:
       template: |
         {# Only for a frontend that repeats HAProxy's checks, or whose requests another frontend has checked. A hop needs it even
@@ -836,9 +868,11 @@ spec:
           {% set line.fields = line.fields + [[name] + formats[name]] %}
           {% set line.format = line.format | replace("${" ~ name ~ "}", result_of(log_value, formats[name][0], formats[name][1])) %}
         {% endfor %}
+        {% set save_request %}
         {% if access_log.enabled and names | select("in", saved) | list %}
         http-request set-var-fmt(txn.haptic_log) {% for name in names if name in saved %}{{ (name ~ "=%[" ~ saved[name] ~ "]") | literal }}\n{% endfor +%}
         {% endif %}
+        {% endset %}
         {# No saved value contains a line feed, but `literal` rejects one. #}
         {% set line_feed %}\n{% endset %}
         {% set own_format = (line.format | literal if access_log.log_format else log_line(line.fields)) | replace("LINE_FEED", line_feed) %}
@@ -846,16 +880,19 @@ spec:
             ~ ",haptic_reason=%[var(txn.haptic_reason)],haptic_unlogged=%[var(txn.haptic_unlogged)]"
             ~ (",haptic_end=%ts/%rc" if _own_log.omits_normal and not _own_log.is_shared else "") %}
         {% set length = 16384 + (6144 if "uri" in names else 0) + 1024 * access_log.own_fields | length %}
+        {% set derive_labels %}
         {{ derive_reason() }}
         {# `shop/web` and `haptic-closed` become `shop_web__haptic-closed`. The name of a Gateway's route is in no backend's name. #}
         # If a route has no backend of its own, the labels name the route.
         http-after-response set-var(txn.backend) var(txn.route),regsub(/,_),regsub(/.*,_),concat(__,txn.backend) if { var(txn.backend) -m reg ^haptic-[^_]*$ }
+        {% endset %}
         {# A span is a second line of the message, so tracing keeps the plain form unless the configuration replaces that. #}
         {% if _own_log.is_inherited or _own_log.has_format or _own_log.has_target and not request_tracing.enabled %}
           {% if request_tracing.enabled %}
         {{ warn("the spans of requests are off, because a snippet configures logging",
             hint="remove that snippet, or set extraContext.request_tracing.enabled to false") }}
           {% endif %}
+        {{ save_request ~ derive_labels }}
           {% set prints = "yes" if access_log.enabled and not _own_log.is_inherited else "no" %}
         {{ log_target(format="rfc5424", length=length) }}
         log-format-sd {{ ('[haptic@32473 record="%ST %Ta ' ~ labels ~ '" print="' ~ prints ~ '"]') | literal }}
@@ -867,8 +904,23 @@ spec:
         {% else %}
         {# The limit covers both records. #}
         {{ log_target(length=length + (8192 if request_tracing.enabled else 0)) }}
-        log-format {% if request_tracing.enabled %}{{ span_record(labels) }}{% endif %}\x1e{{ ("%ST %Ta " ~ labels) | literal }}
+        {% set span %}{% if request_tracing.enabled %}{{ span_record(labels) }}{% endif %}{% endset %}
+        {% set is_raw = not access_log.log_format and not _own_log.omits_normal %}
+        {# The agent derives the reason and the labels, unless a span, a field or a rule of the user's may read them. #}
+        {% set needs_labels = not is_raw or request_tracing.enabled or access_log.own_fields or _is_bundled_only is not true %}
+        {% if needs_labels %}{{ derive_labels }}{% endif +%}
+        {% if is_raw %}
+        # The agent formats a raw record. For any other reader, HAProxy formats the line.
+        .if defined(HAPTIC_RAW_RECORDS)
+        {% with _fields = line.fields, _saved = saved, _span = span %}{% include "_raw-record" %}{% endwith %}
+        .else
+        {% endif %}
+        {{ save_request }}{% if not needs_labels %}{{ derive_labels }}{% endif +%}
+        log-format {{ span }}\x1e{{ ("%ST %Ta " ~ labels) | literal }}
           {%- if access_log.enabled %}\ {{ own_format }}{% endif +%}
+        {% if is_raw %}
+        .endif
+        {% endif %}
         {{ log_errors() }}
         {% endif %}
     default-backend/00-haptic-reason:
@@ -922,6 +974,7 @@ spec:
     frontend/00-client:
       template: |
         {# Sets `src` and `txn.scheme` to those of the client. #}
+        {% include "_direct" %}
         {% with _stage = "client" %}{% include "_engine-stage" %}{% endwith %}
     frontend/00-identify-trace:
       template: |

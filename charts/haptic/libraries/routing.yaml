@@ -380,6 +380,9 @@ spec:
         # A request whose body is buffered or mirrored may expect 100 Continue first.
         http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.waits) -m str body }
         http-request lua.decide if { var(txn.waits) -m str body }
+        {% if _ends_responses %}
+        http-after-response allow unless { var(txn.edits_response) -m found }{% if haproxy.at_least(3, 4) %} || { var(txn.edits),length gt {{ edit_offsets.response_names }} }{% endif +%}
+        {% endif %}
         # The edits of the response. If the action fails, so does the rule after it, and with that the response.
         {% if haproxy.at_least(3, 4) %}
         http-after-response del-headers-bin var(txn.edits),bytes({{ edit_offsets.response_names }}) if { var(txn.edits),length gt {{ edit_offsets.response_names }} }
@@ -393,10 +396,144 @@ spec:
         # The agent first reads a body that a plugin needs and that exceeds a buffer.
         use_backend haptic-uploads if { var(txn.decision) -m beg upload }
         {% endif %}
+    _direct-rules:
+      template: |
+        {# Forwards an ordinary request for a direct host as the engine would. host/shared/route-model/src/direct.rs writes the entries. #}
+        {% from "_stages" import unread_variables %}
+        {% set unread = result_of(unread_variables) %}
+        {% set hosts = map_file("haptic-direct.map") %}
+        {% set has_listeners = _lacks_ingresses or _has_shared_gateways %}
+        {% set has_nginx = nginx_defaults is defined %}
+        {% macro entry(field) %}var(req.direct),field({{ {"body": 2, "hsts": 3, "listener": 4}[field] }},|){% endmacro %}
+        {% set is_https %}{% if trusted_proxies %}req.fhdr(x-forwarded-proto) -m str https{% else %}ssl_fc{% endif %}{% endset %}
+        {% set scheme %}{% if trusted_proxies %}req.fhdr(x-forwarded-proto){% else %}ssl_fc,iif(https,http){% endif %}{% endset %}
+        # A direct host has nothing to decide, so its ordinary requests need no request engine.
+        {% if not _lacks_ingresses %}
+        http-request set-var(req.direct) req.fhdr(host,1),map_str({{ hosts }})
+        {% endif %}
+        {% if has_listeners %}
+        http-request set-var(req.socket) {{ "so_name" if _lacks_ingresses else "ssl_fc,iif(https,http)" }}
+        http-request set-var(req.direct) req.fhdr(host,1),set-var(req.name),concat(|,req.socket),map_str({{ hosts }})
+        {% endif %}
+        acl haptic_direct_host var(req.direct) -m found
+        acl haptic_plain_scheme var(req.direct) -m beg any
+        acl haptic_plain_scheme {{ is_https }}
+        acl haptic_plain_method method GET POST HEAD PUT DELETE OPTIONS PATCH
+        acl haptic_plain_url url -m beg /
+        acl haptic_plain_url fc_http_major ge 2
+        acl haptic_plain_path path -m reg '^{% if health_path %}(?!{{ health_path }}$){% endif %}(?:/(?![/.])[\w.~+,=:@-]*)+$'
+        # No header has a name that the engine edits{% if trusted_proxies %}, except for four from the proxy that occur once{% endif %}.
+        {% if trusted_proxies %}
+        acl haptic_plain_headers req.hdr_names -m reg '^(?:(?!x-(?:forwarded(?!-(?:for|proto|port)(?:,|$))|real-ip|scheme|original-forwarded|haptic)|forwarded|proxy(?!-)|ssl-client|upgrade(?!-)|connection|transfer-encoding|(?<twice>x-forwarded-\w+|x-request-id),(?:.*,)?\k<twice>(?:,|$))[a-z0-9-]++,?)*+$'
+        {% else %}
+        acl haptic_plain_headers req.hdr_names -m reg '^(?:(?!x-(?:forwarded|request-id|real-ip|scheme|original-forwarded|haptic)|forwarded|proxy(?!-)|ssl-client|upgrade(?!-)|connection|transfer-encoding)[a-z0-9-]++,?)*+$'
+        {% endif %}
+        # The request has no body, or one that the host's lowest limit admits.
+        http-request set-var(txn.is_reusable) internal.htx.has_eom
+        acl haptic_plain_body req.body_len,not,and(txn.is_reusable) eq 1
+        acl haptic_plain_body {{ entry("body") }},set-var(req.max_body) -m str any
+        acl haptic_plain_body req.fhdr(content-length),sub(req.max_body) le 0
+        {% if trusted_proxies %}
+        # One trusted proxy has named the client and the scheme, in a form that needs no edit.
+        acl haptic_proxy src,map_ip({{ map_file("haptic-trusted-proxies.map") }}) -m found
+        acl haptic_proxy_client req.fhdr(x-forwarded-for),set-var(req.client),ipmask(32,128),strcmp(req.client) eq 0
+        acl haptic_proxy_scheme req.fhdr(x-forwarded-proto) -m str https http
+        acl haptic_proxy_edits var(req.client) -m beg ::
+        acl haptic_proxy_edits req.fhdr(x-forwarded-port) -m reg '^(?!\d{1,5}$)'
+        acl haptic_proxy_edits req.fhdr(x-request-id) -m reg '^(?![\w.:/+=@-]{1,128}$)'
+        {% endif %}
+        {% set is_ordinary %}haptic_plain_scheme haptic_plain_method haptic_plain_url haptic_plain_path haptic_plain_headers haptic_plain_body
+          {%- if trusted_proxies %} haptic_proxy haptic_proxy_client haptic_proxy_scheme !haptic_proxy_edits{% endif %}
+          {%- if emitted_anywhere("_cookie-domains") %} !{ req.fhdr(cookie) -m reg haptic- }{% endif %}
+          {%- if proxy_protocol_sources or _is_bundled_only is not true %} !{ var(txn.scheme) -m found }{% endif %}
+          {%- if _is_bundled_only is not true %} !{ var(txn.backend) -m found }{% endif %}
+        {%- endset %}
+        {% if not _lacks_ingresses %}
+        # The route. An exact path wins over a prefix.
+        http-request set-var(req.key) base if haptic_direct_host {% if has_listeners %}{ var(req.direct) -m end | } {% endif %}{{ is_ordinary }}
+        http-request set-var(req.target) var(req.key),map_beg({{ map_file("path-prefix.map") }}),field(1,^)
+        http-request set-var(req.target) var(req.key),map_str({{ map_file("path-prefix-exact.map") }}),field(1,^)
+        http-request set-var(req.target) var(req.key),map_str({{ map_file("path-exact.map") }}),field(1,^)
+        {% endif %}
+        {% if has_listeners %}
+        # The route on a listener. A connection for another name may belong to another listener.
+        http-request set-var-fmt(req.listener_key) %[{{ entry("listener") }}]|%[var(req.name)]|%[path]/? if haptic_direct_host
+          {%- if _lacks_ingresses %} { ssl_fc_sni,strcmp(req.name) eq 0 } {{ is_ordinary }} || haptic_direct_host !{ ssl_fc }{% else %} !{ var(req.direct) -m end | }{% endif %} {{ is_ordinary }}
+        http-request set-var(req.target) var(req.listener_key),map_beg({{ map_file("routes.map") }}),field(1,^)
+        {% endif %}
+        # A host stops being direct before it gets a guard. A request that sees both goes to the engine.
+        http-request unset-var(req.target) if { var(req.target) -m end guard=1 }
+        acl haptic_direct var(req.target) -m found
+        http-request set-var(txn.backend) var(req.target),field(1,|)
+        http-request set-var(txn.route,ifnotempty) var(req.target),field(2,|)
+        http-request set-var(txn.filters,ifnotempty) var(req.target),field(3,|,0)
+        {% if has_listeners %}
+        http-request set-var(txn.listener,ifnotempty) {{ entry("listener") }} if haptic_direct
+        {% endif %}
+        {% for variable, sample in [["txn.scheme", scheme], ["txn.host", "req.fhdr(host,1)"], ["txn.path", "path"]] if variable not in unread %}
+        http-request set-var({{ variable }}) {{ sample }} if haptic_direct
+        {% endfor %}
+        {% if not unread %}
+        http-request set-var(txn.decision) str(forward) if haptic_direct
+        {% endif %}
+        http-request set-var(txn.hsts,ifnotempty) {{ entry("hsts") }},url_dec if { {{ is_https }} } haptic_direct
+        {% if has_nginx %}
+        acl haptic_direct_nginx var(txn.filters),param(nginx) -m found
+        {% endif %}
+        {% if trusted_proxies %}
+          {% if has_nginx %}
+        # nginx sends HSTS only on its own TLS connections.
+        http-request unset-var(txn.hsts) if haptic_direct !{ ssl_fc } haptic_direct_nginx !{ var(txn.filters),param(nginx) -m sub hsts }
+          {% endif %}
+        http-request set-src var(req.client) if haptic_direct
+        http-request set-var(txn.request_id) req.fhdr(x-request-id) if haptic_direct
+        http-request add-header X-Request-ID %[uuid,set-var(txn.request_id)] if haptic_direct !{ var(txn.request_id) -m found }
+        http-request add-header X-Forwarded-Host %[req.fhdr(host,1)] if haptic_direct
+        http-request set-header X-Forwarded-Port %[{{ scheme }},length,sub(4),iif(443,80)] if haptic_direct
+          {%- if has_nginx %} !haptic_direct_nginx || haptic_direct !{ req.fhdr(x-forwarded-port) -m found }{% endif +%}
+        http-request add-header X-Real-IP %[var(req.client)] if haptic_direct
+        {% else %}
+        http-request add-header X-Request-ID %[uuid,set-var(txn.request_id)] if haptic_direct
+        http-request add-header X-Forwarded-For %[src,lower,set-var(req.client)] if haptic_direct
+        http-request add-header X-Forwarded-Proto %[{{ scheme }}] if haptic_direct
+        http-request add-header X-Forwarded-Host %[req.fhdr(host,1)] if haptic_direct
+        http-request add-header X-Forwarded-Port %[ssl_fc,iif(443,80)] if haptic_direct
+        http-request add-header X-Real-IP %[var(req.client)] if haptic_direct
+        {% endif %}
+        {% if has_nginx %}
+        http-request add-header X-Scheme %[{{ scheme }},set-var(req.nginx_scheme)] if haptic_direct haptic_direct_nginx
+        http-request add-header X-Forwarded-Scheme %[var(req.nginx_scheme)] if { var(req.nginx_scheme) -m found }
+          {% if trusted_proxies %}
+        http-request add-header X-Original-Forwarded-For %[var(req.client)] if { var(req.nginx_scheme) -m found }
+          {% endif %}
+        {% endif %}
+        http-request allow if haptic_direct
+    _direct:
+      template: |
+        {# Declares the direct hosts, and prints their rules unless a request rule of the user's could tell them from the engine. #}
+        {% from "_engine-stages" import ends_call, other_filters, stages %}
+        {% set admits_raw_urls = raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
+        {% set has_own_rules = "http-request" not in (_skips or []) or results_of(ends_call, stages) | select | list | length > 0
+            or result_of(other_filters) | map("directives") | select | list | length > 0 %}
+        {% set has_plain_proxy = client_address_header | lower == "x-forwarded-for"
+            and not trusted_proxy_headers | map("lower") | select("in", ["x-forwarded-for", "x-forwarded-proto", "x-forwarded-port"]) | list %}
+        {% set obstacle = "rules" if has_own_rules else "raw-urls" if admits_raw_urls else "proxy" if trusted_proxies and not has_plain_proxy else none %}
+        {% set has_shared_gateways = gateway_controller is defined and shared_gateways | length > 0 %}
+        {# A frontend of the user's has no facts. #}
+        {% if _skips is sequence %}
+        {{ translate("haptic_direct_frontend", {"has_ingresses": not _lacks_ingresses, "obstacle": obstacle,
+            "has_shared_gateways": has_shared_gateways, "redirects_to_https": https_redirect is true, "hsts": hsts or ""}) }}
+        {% endif %}
+        {% if obstacle %}
+        {# An old worker may still use the map, and gets only the changes of maps that the current worker has loaded. #}
+        acl haptic_direct_host str(-),map_str({{ map_file("haptic-direct.map") }}) -m found
+        {% else %}
+        {% with _has_shared_gateways = has_shared_gateways %}{% include "_direct-rules" %}{% endwith %}
+        {% endif %}
     _engine-call:
       template: |
         {# One call of the request engine for `_stages`. host/pod/request-module/src/result.rs writes its result. #}
-        {% from "_engine-result" import edit_offsets, later_variables, named_headers, result_variables %}
+        {% from "_engine-result" import edit_offsets, later_variables, result_variables %}
         {% from "_stages" import unread_variables %}
         {% macro field(number) %}var(txn.decision),field({{ number }},' '){% endmacro %}
         {% set decides = "decision" in _stages %}
@@ -414,11 +551,16 @@ spec:
         http-request set-var(txn.edits) var(req.results),bytes({{ start }}{% if not decides %},{{ edit_offsets.later_bytes }}{% endif %}) if {{ has_result() }}
         http-request set-var(txn.decision) var(req.results),field({{ -1 - _earlier_ends | length }},\n) if {{ has_result() }}
         {% endif %}
+        {% set set_client %}{% if trusted_proxies and "client" in _stages %}http-request set-src {{ field(4) }}{% endif %}{% endset %}
+        {% set run_action %}
         http-request lua.decide unless { var(txn.decision) -m beg {{ continues | words }} reply= page= }
+        {{ set_client }}
+        {% endset %}
+        {# An action sets the variables itself, so it can follow these rules. They must then skip the result of an earlier call. #}
+        {% set exits_early = decides and _is_last %}
+        {% set unless_stale %}{% if exits_early and _earlier_ends %} unless { var(txn.decision) -m beg after- }{% endif %}{% endset %}
+        {{ set_client if exits_early else run_action }}
         # The fields of the result.
-        {% if trusted_proxies and "client" in _stages %}
-        http-request set-src {{ field(4) }}
-        {% endif %}
         {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
         {# The stages that set each variable. #}
         {% set setters = {"txn.scheme": ["client"], "txn.listener": ["route"] if has_listeners else [], "txn.host": ["key"],
@@ -428,11 +570,18 @@ spec:
         {% set unread = result_of(unread_variables) if decides else [] %}
         {% for variable in result_variables + ([] if decides else later_variables) if variable.name not in unread %}
           {% if setters[variable.name] | select("in", _stages) | list %}
-        http-request set-var({{ variable.name }},ifnotempty) {{ field(variable.field) }}{% if variable.is_escaped %},url_dec{% endif +%}
+        http-request set-var({{ variable.name }},ifnotempty) {{ field(variable.field) }}{% if variable.is_escaped %},url_dec{% endif %}{{ unless_stale }}
           {% endif %}
         {% endfor %}
         {% if "route" in _stages %}
-        http-request set-var(txn.filters,ifnotempty) {{ field(-1) }}
+        http-request set-var(txn.filters,ifnotempty) {{ field(-1) }}{{ unless_stale }}
+        {% endif %}
+        {% if exits_early %}
+        # A request that the converter has forwarded gets its edits and leaves the rules.
+        acl haptic_forwarded var(txn.decision) -m beg forward
+        {% with _condition = "haptic_forwarded" %}{% include "_request-edits" %}{% endwith %}
+        http-request allow if haptic_forwarded
+        {{ run_action }}
         {% endif %}
         {% if decides %}{% include "_policy-waits" ignore missing %}{% endif %}
         # Replies and denials. A request without a result is denied too.
@@ -448,17 +597,7 @@ spec:
         http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
         http-request deny deny_status 500 unless { var(txn.decision) -m beg {{ continues | words }} }
         # The edits of the request.
-        {% if decides or "target" in _stages %}http-request set-pathq %[{{ field(5) }}] if { {{ field(5) }} -m len gt 0 }{% endif +%}
-        {% if haproxy.at_least(3, 4) %}
-        http-request del-headers-bin var(txn.edits)
-        http-request add-headers-bin var(txn.edits),bytes({{ edit_offsets.request_fields }})
-        {% else %}
-        http-request del-header x-forwarded -m beg if { var(txn.edits) -m beg 1 }
-        http-request del-header x-real-ip if { var(txn.edits) -m beg 1 }
-          {% for name in named_headers %}
-        http-request add-header {{ name }} %[var(txn.edits),field({{ loop.index + 1 }},\n)] if { var(txn.edits),field({{ loop.index + 1 }},\n) -m len gt 0 }
-          {% endfor %}
-        {% endif %}
+        {% with _condition = "" %}{% include "_request-edits" %}{% endwith %}
         {% if decides %}{% include "_decision-rules" %}{% endif %}
     _engine-facts:
       template: |
@@ -579,6 +718,25 @@ spec:
     _max-headers:
       template: |
         {{ ([512] + hook("global") | directives("tune.http.maxhdr") | map("last") | list) | last | int -}}
+    _request-edits:
+      template: |
+        {# Applies the edits of a call to the request. `_condition` is empty, or the name of an ACL. #}
+        {% from "_engine-result" import edit_offsets, named_headers %}
+        {% set also %}{% if _condition %} {{ _condition }}{% endif %}{% endset %}
+        {% set only %}{% if _condition %} if {{ _condition }}{% endif %}{% endset %}
+        {% if "decision" in _stages or "target" in _stages %}
+        http-request set-pathq %[var(txn.decision),field(5,' ')] if { var(txn.decision),field(5,' ') -m len gt 0 }{{ also }}
+        {% endif %}
+        {% if haproxy.at_least(3, 4) %}
+        http-request del-headers-bin var(txn.edits){{ only }}
+        http-request add-headers-bin var(txn.edits),bytes({{ edit_offsets.request_fields }}){{ only }}
+        {% else %}
+        http-request del-header x-forwarded -m beg if { var(txn.edits) -m beg 1 }{{ also }}
+        http-request del-header x-real-ip if { var(txn.edits) -m beg 1 }{{ also }}
+          {% for name in named_headers %}
+        http-request add-header {{ name }} %[var(txn.edits),field({{ loop.index + 1 }},\n)] if { var(txn.edits),field({{ loop.index + 1 }},\n) -m len gt 0 }{{ also }}
+          {% endfor %}
+        {% endif %}
     _response-waits:
       template: |
         {# The `tcp-response` rules for `_await-connection` and `_await-response`. HAProxy treats a new HTTP/2 connection as established at
@@ -875,12 +1033,14 @@ spec:
         {% endfor %}
         {# A request rule after the decision would see an upload before its checks. #}
         {% set features = request_plugin_features() if emitted_anywhere("_request-checks") else [] %}
-        {% set has_uploads = "body" in features and "http-request" in (_skips or []) and not after | directives("http-request") %}
+        {% set is_last = "http-request" in (_skips or []) and not after | directives("http-request") %}
+        {% set has_uploads = "body" in features and is_last %}
         {% if "large-body" in features and not has_uploads %}
         {{ warn("plugins cannot read a body that exceeds a buffer, because a frontend has its own http-request rules after the hook `filters/65-`",
             hint="move these rules to an earlier snippet, such as `filters/50-own`; until then such requests get 413") }}
         {% endif %}
-        {{ hook("filters", variables=dict(result_of(frontend_variables), _has_uploads=has_uploads)) }}
+        {{ hook("filters", variables=dict(result_of(frontend_variables), _has_uploads=has_uploads, _is_last=is_last,
+            _ends_responses="http-after-response" in (_skips or []) and not after | directives("http-after-response"))) }}
     routed/99-may-forward:
       template: |
         {% from "_engine-stages" import ends_call, stages %}

@@ -6,6 +6,7 @@
 //! guessed character by character, and certificates and general files are not searched at all. The status page,
 //! `/debug/explain` and `haptic explain` return the same results.
 
+mod direct;
 mod effects;
 mod lines;
 mod list;

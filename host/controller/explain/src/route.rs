@@ -71,6 +71,9 @@ pub struct Decision {
     pub action: Action,
     /// The action in words.
     pub summary: String,
+    /// Whether the host is direct, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub direct: Option<String>,
     /// Whether another object of the route's namespace has closed the path.
     #[serde(skip)]
     pub(crate) is_closed_by_namespace: bool,
@@ -193,6 +196,15 @@ pub struct CandidateTarget {
     pub backend: Option<RouteBackend>,
 }
 
+// === impl Decision ===
+
+impl Decision {
+    /// Returns whether it is about a TCP or TLS connection, which has no request.
+    pub(crate) fn is_connection(&self) -> bool {
+        matches!(self.action, Action::Forward { target: None, .. } | Action::Close)
+    }
+}
+
 // === impl RouteEntry ===
 
 impl From<FoundEntry> for RouteEntry {
@@ -241,6 +253,7 @@ impl Explainer<'_> {
             ..Trace::default()
         });
 
+        self.add_directness(&query.host, &mut trace);
         let objects = self.add_authors(&mut trace);
         let notes = self.notes(&objects, &trace.names);
 

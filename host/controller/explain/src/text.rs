@@ -124,7 +124,8 @@ fn write_list(f: &mut fmt::Formatter<'_>, label: &str, items: &[String]) -> fmt:
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_list(f, "steps", &self.steps)?;
-        writeln!(f, "  decision  {}", self.summary)
+        writeln!(f, "  decision  {}", self.summary)?;
+        write_list(f, "direct", self.direct.as_slice())
     }
 }
 

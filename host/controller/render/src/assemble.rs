@@ -39,6 +39,7 @@ use layout::{Backends, Layout, Profiles};
 pub(crate) struct Assembly {
     layout: Layout,
     shared: merge::SharedFiles,
+    shortcuts: merge::Shortcuts,
     sensitive: SensitivePaths,
     config: File,
     config_record: Arc<FileRecord>,
@@ -88,8 +89,19 @@ pub(crate) fn assemble(
     };
     // The next render patches `claimed`, which has no fallback entries. They therefore disappear once their cause is
     // fixed.
-    let with_fallbacks = fallbacks::add(&claimed, &outcome.units)?;
-    let shared = with_fallbacks.as_ref().unwrap_or(&claimed);
+    let mut completed = fallbacks::add(&claimed, &outcome.units)?;
+    let reports = crate::translate::reports(&memo.values);
+    let mut shortcuts = earlier
+        .as_mut()
+        .map_or_default(|earlier| std::mem::take(&mut earlier.shortcuts));
+    if let Some(rules) = compiled
+        .filters
+        .translator()
+        .and_then(|translator| translator.shortcut_rules(&reports))
+    {
+        shortcuts.update(&*rules, completed.get_or_insert_with(|| claimed.clone()), &sensitive);
+    }
+    let shared = completed.as_ref().unwrap_or(&claimed);
     memo.history.record_certificates(&shared.files);
     let owners = owners::Owners {
         units: outcome.units.clone(),
@@ -233,6 +245,7 @@ pub(crate) fn assemble(
     memo.assembled = Some(Assembly {
         layout,
         shared: claimed,
+        shortcuts,
         sensitive,
         config,
         config_record,
@@ -255,7 +268,7 @@ pub(crate) fn assemble(
             .filters
             .request_checks()
             .map_or_default(|checks| checks.modules()),
-        reports: crate::translate::reports(&memo.values),
+        reports,
     })
 }
 

@@ -118,6 +118,10 @@ impl Declared {
 // === impl SensitivePaths ===
 
 impl SensitivePaths {
+    pub(crate) fn contains(&self, path: &str) -> bool {
+        self.paths.iter().any(|own| own.as_str() == path)
+    }
+
     pub(crate) fn mark(&self, files: &mut FileSet, records: &mut OrdMap<FilePath, Arc<FileRecord>>) {
         for path in self.paths.iter() {
             if let (Some(file), Some(record)) = (files.get_mut(path), records.get_mut(path)) {

@@ -10,6 +10,7 @@ mod checks;
 mod closing;
 mod dependencies;
 mod destinations;
+mod direct;
 mod entries;
 mod gateway;
 mod hook_rules;
@@ -25,7 +26,7 @@ mod stages;
 mod tests;
 mod translation;
 
-use haptic_model::translation::{TranslationError, TranslationHost, Translator};
+use haptic_model::translation::{Report, ShortcutRules, TranslationError, TranslationHost, Translator};
 
 pub use self::{
     annotations::{
@@ -51,7 +52,7 @@ pub struct BundledTranslator;
 type Function = fn(&str, &mut dyn TranslationHost) -> Result<String, TranslationError>;
 
 /// The functions behind the macros of the libraries.
-const FUNCTIONS: [(&str, Function); 10] = [
+const FUNCTIONS: [(&str, Function); 11] = [
     ("haptic_route", |input, host| run(entries::declare, input, host)),
     ("haptic_backend", |input, host| {
         run(backends::declaration::declare_for_template, input, host)
@@ -63,6 +64,9 @@ const FUNCTIONS: [(&str, Function); 10] = [
     ("haptic_joined_pem", |input, host| run(TextRequest::join, input, host)),
     ("haptic_private_networks", |input, host| {
         run(|_, ()| Ok(destinations::PRIVATE_NETWORKS), input, host)
+    }),
+    ("haptic_direct_frontend", |input, host| {
+        run(direct::declare_frontend, input, host)
     }),
     ("haptic_engine_call", |input, host| {
         run(|_, rules: StageRules| Ok(rules.call()), input, host)
@@ -92,6 +96,10 @@ impl Translator for BundledTranslator {
 
     fn replaces_plugin(&self, name: &str) -> bool {
         matches!(name, "routes" | "gateway-api")
+    }
+
+    fn shortcut_rules(&self, reports: &[Report]) -> Option<Box<dyn ShortcutRules>> {
+        Some(Box::new(direct::DirectHosts::from_reports(reports)?))
     }
 }
 

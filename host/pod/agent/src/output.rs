@@ -8,6 +8,7 @@
 mod log_file;
 mod messages;
 mod notes;
+mod raw;
 mod records;
 mod spans;
 

@@ -36,6 +36,14 @@ macro_rules! reasons {
     };
 }
 
+impl Reason {
+    /// Returns the reason for a response of HAProxy that no rule has explained.
+    pub fn from_state(state: &[u8]) -> Self {
+        let has_state = |reason: &&Self| reason.states().iter().any(|known| known.as_bytes() == state);
+        *Self::ALL.iter().find(has_state).unwrap_or(&Self::InternalError)
+    }
+}
+
 reasons! {
     Unreadable "unreadable" [] "HAProxy could not read the request: it is malformed, too large or too slow.";
     BadRequest "bad_request" [] "The method, the target or a header is invalid, or the path is ambiguous.";

@@ -40,6 +40,7 @@ pub use master::{Master, Processes, ReloadError};
 pub use pipes::{OutputPipes, PIPE_BYTES};
 pub use ports::listening_addresses;
 pub use scan::{Memory, start_ticks};
+pub(crate) use settings::RAW_RECORDS_VARIABLE;
 pub use settings::{
     DRAINING_VARIABLE, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, ProcessSettings, REQUEST_SOCKET_VARIABLE,
     UPLOAD_SOCKET_NAME, USER_SWITCH_VARIABLE,

@@ -5,12 +5,14 @@
 //! own types.
 
 mod declarations;
+mod shortcuts;
 mod values;
 
 use serde_json::Value;
 
 pub use self::{
     declarations::{Backend, Block, Items, KeyPair, MapEntries, Notice, Overflow, Reference, Server},
+    shortcuts::{SHORTCUT_MAP, ShortcutLookups, ShortcutRules},
     values::{CollectedValue, KeyPart, NativeValue, ParsedSettings, Report},
 };
 use crate::{MinorVersion, traits::DeclaredCheck};
@@ -24,6 +26,9 @@ pub trait Translator: Send + Sync {
 
     /// Returns whether it does the work of the built-in plugin that stored configurations name.
     fn replaces_plugin(&self, name: &str) -> bool;
+
+    /// Returns the rules for the [`SHORTCUT_MAP`] of a render with these reports, if it has that map.
+    fn shortcut_rules(&self, reports: &[Report]) -> Option<Box<dyn ShortcutRules>>;
 }
 
 pub type HostResult<T> = Result<T, Aborted>;

@@ -6,6 +6,7 @@
 mod address_lists;
 mod block;
 mod checks;
+pub mod direct;
 mod filters;
 mod fragments;
 mod headers;

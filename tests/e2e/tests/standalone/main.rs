@@ -13,6 +13,7 @@ mod compiler;
 mod connections;
 mod credentials;
 mod customisation;
+mod direct;
 mod edits;
 mod engine_delivery;
 mod example;

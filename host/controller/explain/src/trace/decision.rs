@@ -85,6 +85,7 @@ impl Frontend {
             route: Some(decode(target.route)).filter(|route| !route.is_empty()),
             summary: action.describe(),
             action,
+            direct: None,
             is_closed_by_namespace: target.backend == CLOSED_PATH_BACKEND,
         };
         EngineRun {

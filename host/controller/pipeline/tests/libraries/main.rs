@@ -3,6 +3,7 @@
 
 mod commits;
 mod dependencies;
+mod direct;
 mod ingress;
 mod options;
 mod overrides;

@@ -148,16 +148,28 @@ fn a_call_of_the_engine_ends_only_before_request_rules() {
 }
 
 #[test]
-fn a_frontend_has_few_rules_and_only_the_log_and_the_facts_are_long() {
+fn a_frontend_has_few_rules_and_few_long_ones() {
     let libraries = ["annotations", "ingress-nginx", "gateway"].map(|name| json!({ "name": name, "bundled": true }));
     let rules = rules_of_http(&Fixture(json!({ "libraryRefs": libraries })));
-    assert!((20..=44).contains(&rules.len()), "{}", rules.len());
+    let position = |start| rules.iter().position(|rule| rule.starts_with(start)).unwrap();
+    let direct =
+        (position("http-request set-var(req.direct)")..=position("http-request allow if haptic_direct")).count();
+    assert!(direct <= 33, "{direct}");
+    assert!((20..=51).contains(&(rules.len() - direct)), "{}", rules.len());
+
     let long: Vec<_> = rules
         .iter()
         .filter(|rule| rule.len() > 160)
         .filter_map(|rule| rule.split(' ').nth(1))
         .collect();
-    assert_eq!(long, ["set-var-fmt(txn.haptic_log)", "set-var-fmt(req.facts)"]);
+    assert_eq!(
+        long,
+        [
+            "set-var-fmt(txn.haptic_log)",
+            "haptic_plain_headers",
+            "set-var-fmt(req.facts)"
+        ]
+    );
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod files;
 mod joined;
 mod keys;
 mod patch;
+mod shortcuts;
 mod text;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -18,6 +19,7 @@ use haptic_model::{
 use imbl::OrdMap;
 
 pub(super) use keys::{ResolvedKey, ResolvedKeys};
+pub(super) use shortcuts::Shortcuts;
 
 use super::record;
 use crate::{

@@ -8,6 +8,8 @@ use super::{Directive, Rules};
 const LIMITING_LEVELS: [&str; 6] = ["emerg", "crit", "err", "warning", "notice", "info"];
 /// The label of the bundled format by which the agent recognizes a request that it must count but not print.
 const UNLOGGED_LABEL: &str = "haptic_unlogged=";
+/// The mark of the bundled format for raw records. A condition selects either it or the other bundled format.
+const RAW_MARK: &str = "!haptic-raw";
 
 /// The lines that apply to one frontend.
 #[derive(Deserialize)]
@@ -81,10 +83,11 @@ impl Rules {
 }
 
 fn sets_format(directive: &Directive) -> bool {
-    matches!(
-        (directive.keyword(), directive.argument()),
-        ("log-format", _) | ("option", "httplog" | "httpslog" | "tcplog")
-    )
+    match (directive.keyword(), directive.argument()) {
+        ("log-format", format) => !format.contains(RAW_MARK),
+        ("option", "httplog" | "httpslog" | "tcplog") => true,
+        _ => false,
+    }
 }
 
 fn excludes_debug(target: &Directive) -> bool {

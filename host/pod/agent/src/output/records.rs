@@ -3,6 +3,8 @@
 //! A record is the byte 0x1E, `STATUS MILLISECONDS LABELS`, optionally a space and the access log line, and a newline.
 //! HAProxy abandons a write that only partly fits into the pipe, so a 0x1E within a line ends a truncated record.
 //!
+//! The bundled frontends usually write a [raw record](super::raw) instead, from which the agent formats the line.
+//!
 //! The last labels may be [notes](RecordNotes) for the agent. An agent that does not know them takes them for labels.
 //!
 //! A span record starts with `- span`. An agent that does not know it sees a TCP connection without a line, which it
@@ -14,12 +16,17 @@
 use std::time::Instant;
 
 use haptic_otlp::SpanQueue;
-use memchr::{memchr_iter, memrchr};
+use memchr::{memchr_iter, memmem::FinderRev, memrchr};
 
 use crate::{
     AgentMetrics, LineQueue,
     metrics::{DropReason, RequestOutcome, RouteTable},
-    output::{messages::is_proxy_stop, notes::RecordNotes, spans::Spans},
+    output::{
+        messages::is_proxy_stop,
+        notes::RecordNotes,
+        raw::{self, LineWriter, RawLine, RawRecord},
+        spans::Spans,
+    },
 };
 
 const RECORD_START: u8 = 0x1E;
@@ -31,10 +38,19 @@ pub(super) struct Records {
     stdout: Option<LineQueue>,
     spans: Spans,
     metrics: AgentMetrics,
+    raw_start: FinderRev<'static>,
+    raw: RawRecords,
     /// The start of a line whose newline has not arrived.
     unfinished: Vec<u8>,
     /// Whether the start of the current line was discarded for its length.
     overlong: bool,
+}
+
+/// The buffers for counting and printing raw records.
+#[derive(Default)]
+struct RawRecords {
+    labels: Vec<u8>,
+    lines: LineWriter,
 }
 
 struct Record<'a> {
@@ -51,6 +67,27 @@ struct StructuredRecord<'a> {
     fields: &'a [u8],
     /// The access log line, unless only the operator's targets get it.
     line: Option<&'a [u8]>,
+}
+
+// === impl RawRecords ===
+
+impl RawRecords {
+    fn count_and_print(
+        &mut self,
+        record: &RawRecord<'_>,
+        routes: &mut RouteTable,
+        now: Instant,
+        printed: &mut Vec<u8>,
+    ) {
+        if let Some(outcome) = record.outcome() {
+            record.write_labels(&mut self.labels);
+            routes.observe(&self.labels, outcome, now);
+        }
+        if record.is_logged() {
+            self.lines.write(record, printed);
+            printed.push(b'\n');
+        }
+    }
 }
 
 // === impl Record ===
@@ -128,6 +165,8 @@ impl Records {
             stdout,
             spans: Spans::new(spans),
             metrics,
+            raw_start: RawLine::finder(),
+            raw: RawRecords::default(),
             unfinished: Vec::new(),
             overlong: false,
         }
@@ -155,6 +194,22 @@ impl Records {
             let line = &self.unfinished[start..end];
             start = end + 1;
             let overlong = std::mem::take(&mut self.overlong);
+            match RawLine::find(line, &self.raw_start) {
+                RawLine::Record { before, text } => {
+                    truncated += fragments(before);
+                    match RawRecord::parse(text) {
+                        Some(record) => self.raw.count_and_print(&record, &mut routes, now, &mut printed),
+                        None => truncated += 1,
+                    }
+                    continue;
+                }
+                RawLine::Truncated => {
+                    truncated += fragments(line);
+                    continue;
+                }
+                RawLine::Other => {}
+            }
+
             let text = match memrchr(RECORD_START, line) {
                 _ if !overlong && let Some(record) = StructuredRecord::parse(line) => record.count(&mut routes, now),
                 // Only at the start of a line, because a custom log format may print a client's text unescaped.
@@ -191,9 +246,9 @@ impl Records {
 
 /// Returns the number of lines that begin in `bytes`, which has no newline.
 fn fragments(bytes: &[u8]) -> u64 {
-    bytes
-        .get(1..)
-        .map_or(0, |rest| 1 + memchr_iter(RECORD_START, rest).count() as u64)
+    bytes.get(1..).map_or(0, |rest| {
+        1 + memchr_iter(RECORD_START, rest).count() as u64 + raw::count_starts(rest)
+    })
 }
 
 /// Counts a record's request and returns its access log line. A record that has no valid prefix is returned whole.
@@ -205,7 +260,7 @@ fn count<'a>(text: &'a [u8], routes: &mut RouteTable, now: Instant) -> Option<&'
     record.line.filter(|_| record.is_logged())
 }
 
-fn number<T: std::str::FromStr>(digits: &[u8]) -> Option<T> {
+pub(super) fn number<T: std::str::FromStr>(digits: &[u8]) -> Option<T> {
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
 
@@ -264,6 +319,40 @@ mod tests {
         ] {
             assert!(text.lines().any(|line| line == series), "{series} in {text}");
         }
+    }
+
+    #[test]
+    fn no_part_of_a_truncated_raw_record_is_printed() {
+        let head = [
+            "text,agent:st",
+            "200",
+            "1",
+            "1",
+            "--",
+            "s",
+            "a_b_c_80",
+            "-",
+            "-",
+            "-",
+            "-",
+            "-",
+        ]
+        .join("\r,");
+        let start = format!("\r!haptic-raw\r,{head}\r,");
+        let forged = "\x1e500 1 a=b forged";
+        let stream = format!("{start}{forged}\n{start}cut{start}{forged}\r.\n");
+
+        let metrics = AgentMetrics::default();
+        let printed = Records::new(None, None, metrics.clone()).parse(stream.as_bytes());
+        assert_eq!(String::from_utf8_lossy(&printed), "agent=\"\\u001e500 1 a=b forged\"\n");
+
+        let text = metrics.text().expect("metrics");
+        let series = r#"haptic_http_requests_total{ingress="b",namespace="a",service="c",code="2xx"} 1"#;
+        assert!(
+            text.lines().any(|line| line == series) && !text.contains("a=\"b\""),
+            "{text}"
+        );
+        assert!(metrics.dropped_lines(DropReason::Truncated).get() >= 2);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use haptic_model::{CONFIG_PATH, FileSet};
 
-use crate::config_check::fallback;
+use crate::{config_check::fallback, process::RAW_RECORDS_VARIABLE};
 
 /// The name of the file in the check's directory. It is not a valid `FilePath`, so no file of a set has it.
 pub(super) const FILE_NAME: &str = "@prelude.cfg";
@@ -25,7 +25,7 @@ pub(super) fn text(tree: &Path, files: &FileSet) -> String {
         "  thread-hard-limit 2\n"
     };
     format!(
-        "global\n{threads}.if feature(OPENSSL)\nglobal\n  tune.ssl.cachesize 0\n{}.endif\n",
+        "global\n  setenv {RAW_RECORDS_VARIABLE} 1\n{threads}.if feature(OPENSSL)\nglobal\n  tune.ssl.cachesize 0\n{}.endif\n",
         ca_file.unwrap_or_default()
     )
 }

@@ -14,6 +14,9 @@
 //! 4. Guards are deleted or replaced by other entries, shorter keys first. Fragments are deleted last.
 //! 5. Sensitive maps get their new and changed entries.
 //!
+//! A [shortcut](haptic_model::translation::SHORTCUT_MAP) that is removed or changed is deleted before step 1. New and changed ones
+//! are added after step 5, and never while a reload is pending.
+//!
 //! Before steps 3 to 5, the agent waits until every thread has finished the lookups that it has begun.
 //!
 //! If no guard changes, step 1 replaces each sensitive map in one command, so a rotation fails no valid request.
@@ -31,6 +34,8 @@ use haptic_model::{FilePath, MapEntry, Op};
 /// The operations on maps and pattern files, by their step.
 #[derive(Default)]
 pub(super) struct MapOps {
+    pub(super) shortcut_deletes: Vec<Op>,
+    pub(super) shortcut_adds: Vec<Op>,
     /// Replacements of ordered sensitive maps, in which a missing entry would let another one match.
     ordered_sensitive: Vec<Op>,
     /// For each other sensitive map, the deletion of its outdated entries.
@@ -78,6 +83,12 @@ impl MapOps {
         });
     }
 
+    /// Returns the operations that precede [`Self::upserts`]. No request uses a shortcut once they have run.
+    pub(super) fn shortcut_removal(&self) -> impl Iterator<Item = &Op> {
+        let has_more = !self.shortcut_deletes.is_empty() && self.upserts().next().is_some();
+        self.shortcut_deletes.iter().chain(barrier(has_more))
+    }
+
     /// Returns the operations that add and change entries, in order.
     pub(super) fn upserts(&self) -> impl Iterator<Item = &Op> {
         let has_more = !(self.upserts.is_empty() && self.deletes.is_empty() && self.guard_deletes.is_empty());
@@ -107,6 +118,7 @@ impl MapOps {
             .chain(grants)
     }
 
+    /// Returns the operations on all maps but that of the shortcuts.
     pub(super) fn all(&self) -> impl Iterator<Item = &Op> {
         self.upserts().chain(self.deletes())
     }

@@ -9,7 +9,9 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
 };
 
-use haptic_model::{Entries, FilePath, FileRecord, MapEntry, Op, Plan, ReasonCode, SharedList};
+use haptic_model::{
+    Entries, FilePath, FileRecord, MapEntry, Op, Plan, ReasonCode, SharedList, translation::SHORTCUT_MAP,
+};
 
 use crate::plan::{align, guards::MapGuards, is_safe_token, script::Script};
 
@@ -45,6 +47,13 @@ pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, scrip
         diff_unordered(before, after)
     };
     let steps = match steps {
+        Some(steps) if path.as_str() == SHORTCUT_MAP && steps.are_safe() => return steps.push_shortcuts(path, script),
+        _ if path.as_str() == SHORTCUT_MAP => {
+            return script.reload(
+                ReasonCode::UnsafeToken,
+                format!("map {path}: no command can change an entry"),
+            );
+        }
         Some(steps) if steps.are_safe() && (!*ordered || steps.keep_their_order()) => return steps.push(path, script),
         steps => steps,
     };
@@ -246,6 +255,22 @@ impl<'a> Steps<'a> {
 
     fn all(&self) -> impl Iterator<Item = &MapEntry> {
         self.adds.iter().chain(&self.sets).chain(&self.dels).copied()
+    }
+
+    fn push_shortcuts(self, map: &FilePath, script: &mut Script) {
+        for entry in self.dels.iter().chain(&self.sets) {
+            script.maps.shortcut_deletes.push(Op::MapDel {
+                map: map.clone(),
+                key: entry.key.clone(),
+            });
+        }
+        for entry in self.sets.iter().chain(&self.adds) {
+            script.maps.shortcut_adds.push(Op::MapAdd {
+                map: map.clone(),
+                key: entry.key.clone(),
+                value: entry.value.clone(),
+            });
+        }
     }
 
     fn push(self, map: &FilePath, script: &mut Script) {

@@ -164,7 +164,8 @@ impl Script {
             .maps
             .upserts()
             .chain(&self.crt_list_adds)
-            .chain(self.maps.deletes());
+            .chain(self.maps.deletes())
+            .chain(&self.maps.shortcut_adds);
         let remove = [
             &self.crt_list_deletes,
             &self.unpublishes,
@@ -172,9 +173,9 @@ impl Script {
             &self.backend_deletes,
             &self.credential_deletes,
         ];
-        create
-            .into_iter()
-            .flatten()
+        self.maps
+            .shortcut_removal()
+            .chain(create.into_iter().flatten())
             .chain(switch)
             .chain(remove.into_iter().flatten())
     }
@@ -223,6 +224,10 @@ impl Script {
             state: haptic_model::ServerState::Maint,
         }));
         if !self.maps_need_reload(input) && !full.maps_need_reload(input) {
+            // The worker has only the shortcuts of its own plan, and deleting one twice does no harm.
+            if self.maps.all().next().is_some() {
+                ops.extend(full.maps.shortcut_removal().cloned());
+            }
             // The worker may lack commands of the pending plan on which the order of these relies.
             let may_be_behind = !self.maps.all().eq(full.maps.all());
             if may_be_behind && (self.maps.changes_guards() || full.maps.changes_guards()) {
@@ -265,6 +270,8 @@ impl Script {
         (self.core_changed && (removes_entries || sets_guards))
             || maps.guard_backends().any(has_other_settings)
             || maps.has_unreachable_guard
+            // These commands would leave no room for those of the servers.
+            || maps.shortcut_deletes.len() > MAX_OPERATIONS / 2
             || maps.unorderable().is_some()
             || maps.all().any(upsert_waits)
             || self.map_backends.iter().any(any_missing)

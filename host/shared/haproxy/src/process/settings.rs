@@ -16,6 +16,8 @@ use crate::{
 pub const DRAINING_VARIABLE: &str = "proc.haptic_draining";
 /// The environment variable with the address at which the agent verifies passwords.
 pub const PASSWORD_SOCKET_VARIABLE: &str = "HAPTIC_PASSWORD_SOCKET";
+/// The environment variable that is set if the agent formats raw records of the access log.
+pub(crate) const RAW_RECORDS_VARIABLE: &str = "HAPTIC_RAW_RECORDS";
 /// The environment variable with the address of the request host.
 pub const REQUEST_SOCKET_VARIABLE: &str = "HAPTIC_REQUEST_SOCKET";
 /// The environment variable with the address at which the agent receives large bodies for the request host.
@@ -101,6 +103,7 @@ impl ProcessSettings {
                 "unsetenv HAPTIC_ACCESS_LOG"
             }
             .to_owned(),
+            format!("setenv {RAW_RECORDS_VARIABLE} 1"),
             if self.ipv6 {
                 "setenv HAPTIC_IPV6 1"
             } else {

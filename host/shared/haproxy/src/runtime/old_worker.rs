@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_model::{Digest, FilePath, GuardChanges};
+use haptic_model::{Digest, FilePath, GuardChanges, translation::SHORTCUT_MAP};
 use thiserror::Error;
 
 use crate::runtime::{RuntimeError, lines};
@@ -55,6 +55,7 @@ struct Comparison<'a> {
 /// The edits for all maps, in execution order.
 #[derive(Default)]
 struct Steps<'a> {
+    shortcut_deletes: Vec<Edit<'a>>,
     sensitive: Vec<Edit<'a>>,
     fragment_upserts: Vec<Edit<'a>>,
     guard_upserts: Vec<Edit<'a>>,
@@ -116,6 +117,12 @@ impl OldWorker {
             let file = std::fs::read_to_string(&path).map_err(|source| RuntimeError::File { path, source })?;
             texts.push((map, self.relay.dump(map).await?, file));
         }
+        // A configuration without that map allows no shortcut.
+        let is_dropped = |map: &&FilePath| map.as_str() == SHORTCUT_MAP && !maps.contains_key(*map);
+        if let Some(map) = loaded.iter().find(is_dropped) {
+            texts.push((map, self.relay.dump(map).await?, String::new()));
+        }
+
         let mut steps = Steps::default();
         let none = BTreeSet::new();
         for (map, dump, file) in &texts {
@@ -127,7 +134,9 @@ impl OldWorker {
                 lifted: self.changes.lifted.get(*map).unwrap_or(&none),
                 keeps_lifted: self.changes.rules_changed,
             };
-            if self.changes.sensitive.contains(*map) {
+            if map.as_str() == SHORTCUT_MAP {
+                comparison.plan_shortcuts(&mut steps);
+            } else if self.changes.sensitive.contains(*map) {
                 comparison.plan_sensitive(self.changes.ordered.contains(*map), &mut steps);
             } else if self.changes.ordered.contains(*map) {
                 comparison.plan_ordered(&mut steps);
@@ -157,6 +166,19 @@ impl OldWorker {
 // === impl Comparison ===
 
 impl<'a> Comparison<'a> {
+    /// The worker gets no new shortcut, because it may keep guards that the files no longer have.
+    fn plan_shortcuts(self, steps: &mut Steps<'a>) {
+        let map = self.map;
+        let wanted: HashMap<&str, &str> = self.wanted.into_iter().collect();
+        let outdated = self
+            .held
+            .into_iter()
+            .filter(|(key, value)| wanted.get(key) != Some(value));
+        steps
+            .shortcut_deletes
+            .extend(outdated.map(|(key, _)| Edit::Delete { map, key }));
+    }
+
     fn plan_sensitive(self, is_ordered: bool, steps: &mut Steps<'a>) {
         if is_ordered {
             return steps.guarded_maps.push((self.map, self.wanted));
@@ -266,6 +288,10 @@ impl<'a> Steps<'a> {
         self.guard_upserts.sort_by_key(|edit| Reverse(edit.key().len()));
         self.guard_deletes.sort_by_key(|edit| edit.key().len());
         let grants = self.postpone_grants();
+        if !self.shortcut_deletes.is_empty() {
+            relay.edit(&self.shortcut_deletes).await?;
+            relay.pause_threads().await?;
+        }
         relay.edit(&self.sensitive).await?;
         relay.edit(&self.fragment_upserts).await?;
         relay.edit(&self.guard_upserts).await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use haptic_haproxy::plan::{Baseline, Diff, guard_changes};
-use haptic_model::{MapKeys, MinorVersion, Op, ReasonCode};
+use haptic_model::{MapKeys, MinorVersion, Op, ReasonCode, translation::SHORTCUT_MAP};
 
 use crate::{
     plan_build::{Build, backend, diff, inventory, path, server, settled},
@@ -80,6 +80,29 @@ fn guards_arrive_first_and_leave_last_across_maps() {
     ];
     runtime(&on_3_0(&old, &next), &expected);
     assert_eq!(in_place(&old, &with_b3(old.clone()), &with_b3(next)), expected);
+}
+
+#[test]
+fn shortcuts_leave_before_every_other_change_and_arrive_after_it() {
+    let with_shortcuts = |mut build: Build, shortcuts: Entries<'_>| {
+        build.maps.push((SHORTCUT_MAP.to_owned(), false, shortcuts.to_vec()));
+        build
+    };
+    let old = with_shortcuts(maps(&[("c/", "deny")], &[]), &[("a", "1"), ("b", "1")]);
+    let next = with_shortcuts(maps(&[("a/", "deny")], &[]), &[("b", "2"), ("c", "1")]);
+    let expected = [
+        "map_del maps/haptic-direct.map a",
+        "map_del maps/haptic-direct.map b",
+        "barrier",
+        "map_add maps/exact.map a/ deny",
+        "barrier",
+        "map_del maps/exact.map c/",
+        "map_add maps/haptic-direct.map b 2",
+        "map_add maps/haptic-direct.map c 1",
+    ];
+    runtime(&on_3_0(&old, &next), &expected);
+    // A worker that waits for a reload gets no shortcut.
+    assert_eq!(in_place(&old, &with_b3(old.clone()), &with_b3(next)), expected[..6]);
 }
 
 #[test]

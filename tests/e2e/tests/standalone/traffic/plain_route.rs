@@ -121,7 +121,15 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     let http = || shop.curl(HOST, "/a?b");
     let https = || shop.curl_tls(HOST, "/a?b").arguments(&["--http2"]);
     let gateway = Curl::new((shop.http().ip(), GATEWAY_PORT).into(), &format!("http://{HOST}/a?b"));
-    for request in [http(), https(), gateway] {
+    for request in [http(), https()] {
+        assert_eq!(
+            request.until(200).await.header("x-work"),
+            Some(""),
+            "the host is direct"
+        );
+    }
+    // The HTTPRoute has no host name, and an escape needs the engine.
+    for request in [gateway, shop.curl(HOST, "/a%20b"), shop.curl_tls(HOST, "/a%20b")] {
         assert_eq!(request.until(200).await.header("x-work"), Some("try_decision,"));
     }
     let response = shop.curl(HOST, "/a%2Fb").arguments(&["--data", "c"]).send().await?;

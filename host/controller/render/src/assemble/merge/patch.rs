@@ -29,11 +29,25 @@ struct Changes<'a> {
 }
 
 /// An edit to one map entry.
-struct MapEdit<'a> {
+pub(super) struct MapEdit<'a> {
     /// The index of the entry, or the insertion point for a new one.
     position: usize,
     existed: bool,
     now: Option<MapLine<'a>>,
+}
+
+// === impl MapEdit ===
+
+impl<'a> MapEdit<'a> {
+    /// Takes the result of a binary search for the key.
+    pub(super) fn new(search: Result<usize, usize>, now: Option<MapLine<'a>>) -> Self {
+        let (Ok(position) | Err(position)) = search;
+        Self {
+            position,
+            existed: search.is_ok(),
+            now,
+        }
+    }
 }
 
 // === impl SharedFiles ===
@@ -181,15 +195,9 @@ impl SharedFiles {
             lines.extend(now.fragments().map(|line| (line.key, Some(line))));
             lines.insert(key, now.line());
         }
-        let edits = lines.into_iter().map(|(key, now)| {
-            let position = entries.binary_search_by(|entry| entry.key.cmp(key));
-            let (Ok(index) | Err(index)) = position;
-            MapEdit {
-                position: index,
-                existed: position.is_ok(),
-                now,
-            }
-        });
+        let edits = lines
+            .into_iter()
+            .map(|(key, now)| MapEdit::new(entries.binary_search_by(|entry| entry.key.cmp(key)), now));
         let edits: Vec<_> = edits.filter(|edit| edit.existed || edit.now.is_some()).collect();
         self.apply(path, &mut entries, &edits)?;
         if entries.is_empty() && declared.is_none() && !self.resolved_keys.contains_key(path) {
@@ -199,7 +207,12 @@ impl SharedFiles {
     }
 
     /// Applies edits, which are in map order, to an unordered map.
-    fn apply(&mut self, path: &FilePath, entries: &mut SharedList<MapEntry>, edits: &[MapEdit<'_>]) -> Option<()> {
+    pub(super) fn apply(
+        &mut self,
+        path: &FilePath,
+        entries: &mut SharedList<MapEntry>,
+        edits: &[MapEdit<'_>],
+    ) -> Option<()> {
         let file = self.files.get(path);
         let is_unchanged =
             |edit: &MapEdit<'_>| edit.existed && edit.now.is_some_and(|line| line.is(&entries[edit.position]));
