@@ -32,7 +32,7 @@ pub enum LineChange {
     Joined,
     /// The line ends in a tag, and its line break only adds an empty line.
     EmptyLine,
-    /// The line has one of [`CHANGED_FILTERS`].
+    /// The line has one of `CHANGED_FILTERS`.
     Filter(&'static str),
 }
 
