@@ -167,6 +167,7 @@ fn a_frontend_has_few_rules_and_few_long_ones() {
         [
             "set-var-fmt(txn.haptic_log)",
             "haptic_plain_headers",
+            "set-var(req.key)",
             "set-var-fmt(req.facts)"
         ]
     );
