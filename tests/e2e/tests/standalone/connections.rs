@@ -34,6 +34,8 @@ on_haproxy!(early_responses:
 
 async fn early_responses(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
+    // The pod closes each connection, and HAProxy could reuse one before it notices that.
+    shop.configure(&json!({ "backend_idle_seconds": 0 }))?;
     let pod = add_route(&shop, "early", &[]).await?;
     let guarded = [
         ingress(
@@ -73,7 +75,7 @@ async fn early_responses(haproxy: HaproxyBuild) -> Result<()> {
     ] {
         let mut client = TcpStream::connect(shop.http()).await?;
         client.write_all(upload("early", headers).as_bytes()).await?;
-        let (mut server, _) = pod.accept().await?;
+        let (mut server, _) = tokio::time::timeout(Duration::from_secs(10), pod.accept()).await??;
         read_head(&mut server).await?;
         client.write_all(&vec![b'x'; rest]).await?;
         server.read_exact(&mut vec![0; "start".len() + rest]).await?;
