@@ -9,7 +9,7 @@ pub(super) const GATEWAY_PORT: u16 = 8090;
 pub(super) const GATEWAY_TLS_PORT: u16 = 8091;
 /// The last bytes of the addresses from which requests come.
 pub(super) const PROXY: u8 = 50;
-const STRANGER: u8 = 51;
+const OTHER_CLIENT: u8 = 51;
 
 const HOSTS: [&str; 11] = [
     "paths",
@@ -175,7 +175,7 @@ impl Request {
             match random.usize(..12) {
                 0 => pick(random, &OTHER_HOSTS).clone_into(&mut request.host),
                 1 => "other.test".clone_into(&mut request.server_name),
-                2 => request.source = STRANGER,
+                2 => request.source = OTHER_CLIENT,
                 3 => request.method = pick(random, &METHODS),
                 4 => {
                     request.body_bytes = pick(random, &[10, 11, 100, 101]);

@@ -52,7 +52,8 @@ async fn switch_under_load(haproxy: HaproxyBuild) -> Result<()> {
     let is_done = Arc::new(AtomicBool::new(false));
     let mut clients = JoinSet::new();
     for _ in 0..4 {
-        let (address, is_done) = (shop.http(), Arc::clone(&is_done));
+        let address = shop.http();
+        let is_done = Arc::clone(&is_done);
         clients.spawn(async move {
             let mut connection = Connection::open(address).await?;
             while !is_done.load(Ordering::Relaxed) {
