@@ -36,7 +36,7 @@ impl Explainer<'_> {
 
         let name = host.split(':').next().unwrap_or_default().to_ascii_lowercase();
         let mut maps = Maps(Lookups::new(self.rendered));
-        Some(match frontend.judge(listener, &name, &mut maps) {
+        Some(match frontend.direct_host(listener, &name, &mut maps) {
             Ok(_) => "yes: ordinary requests for this host skip the request engine".to_owned(),
             Err(obstacle) => format!("no: {obstacle}"),
         })

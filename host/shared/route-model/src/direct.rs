@@ -125,14 +125,14 @@ pub fn entries(frontends: &[DirectFrontend], subject: &str, maps: &mut dyn Route
 
     let Some((listener, host)) = subject.split_once('|') else {
         let frontend = with_rules(true).filter(|frontend| frontend.shared_gateway(subject, maps).is_none());
-        let direct = frontend.and_then(|frontend| frontend.judge(None, subject, maps).ok());
+        let direct = frontend.and_then(|frontend| frontend.direct_host(None, subject, maps).ok());
         return Vec::from_iter(direct.map(|direct| (subject.to_owned(), direct.encode(""))));
     };
 
     let Some(any) = with_rules(false).or(with_rules(true)) else {
         return Vec::new();
     };
-    let Ok(direct) = any.judge(Some(listener), host, maps) else {
+    let Ok(direct) = any.direct_host(Some(listener), host, maps) else {
         return Vec::new();
     };
 
@@ -223,7 +223,12 @@ fn plain_route(line: &str) -> Result<(TargetText<'_>, Filters), Obstacle> {
 
 impl DirectFrontend {
     /// Decides on a host of the Ingresses, or on one of a listener.
-    pub fn judge(&self, listener: Option<&str>, host: &str, maps: &mut dyn RouteMaps) -> Result<DirectHost, Obstacle> {
+    pub fn direct_host(
+        &self,
+        listener: Option<&str>,
+        host: &str,
+        maps: &mut dyn RouteMaps,
+    ) -> Result<DirectHost, Obstacle> {
         if let Some(obstacle) = self.obstacle {
             return Err(obstacle);
         }
@@ -248,7 +253,7 @@ impl DirectFrontend {
                 return Err(Obstacle::ClosedPaths);
             }
 
-            let route = self.judge_route(target.backend, filters, listener.is_some(), maps)?;
+            let route = self.settings_of_route(target.backend, filters, listener.is_some(), maps)?;
             direct = Some(match direct {
                 Some(others) => others.combined(&route)?,
                 None => route,
@@ -257,7 +262,7 @@ impl DirectFrontend {
         direct.ok_or(Obstacle::NoOwnRoutes)
     }
 
-    fn judge_route(
+    fn settings_of_route(
         &self,
         backend: &str,
         filters: Filters,

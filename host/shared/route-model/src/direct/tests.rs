@@ -85,8 +85,8 @@ fn anything_that_the_engine_could_apply_is_an_obstacle() {
         ("closed-paths shop|a.test/x true", Obstacle::ClosedPaths),
         ("retried-backends shop_a_web_80 true", Obstacle::Retries),
     ] {
-        let judged = DirectFrontend::default().judge(None, "a.test", &mut Lines(&[ROOT, line]));
-        assert_eq!(judged, Err(obstacle), "{line}");
+        let found = DirectFrontend::default().direct_host(None, "a.test", &mut Lines(&[ROOT, line]));
+        assert_eq!(found, Err(obstacle), "{line}");
     }
 }
 
