@@ -419,8 +419,19 @@ pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let lower = name.to_lowercase();
     known
         .iter()
-        .map(|known| (strsim::damerau_levenshtein(&lower, &known.to_lowercase()), *known))
-        .filter(|(distance, known)| *distance <= (known.len() / 3).max(2).min(known.len().saturating_sub(1)))
+        .filter_map(|known| Some((typo_distance(&lower, known)?, *known)))
         .min()
         .map(|(_, known)| known)
+}
+
+/// Returns the number of edits between a lower-case name and `known`, if a typo explains that many.
+fn typo_distance(name: &str, known: &str) -> Option<usize> {
+    let limit = (known.len() / 3).max(2).min(known.len().saturating_sub(1));
+    let known = known.to_lowercase();
+    // The distance is expensive, and never below the difference of the lengths.
+    if name.chars().count().abs_diff(known.chars().count()) > limit {
+        return None;
+    }
+
+    Some(strsim::damerau_levenshtein(name, &known)).filter(|distance| *distance <= limit)
 }

@@ -1,6 +1,5 @@
 //! ReferenceGrants, namespace selectors and the scope of host names.
 
-use route_model::regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -112,7 +111,15 @@ pub(crate) fn admits(translation: &mut Translation, allowed: &AllowedNamespaces,
 
 /// Returns whether a text is a lower-case DNS name or a wildcard.
 pub(crate) fn is_name(host: &str) -> bool {
-    host.len() <= 253 && regex!(r"^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$").is_match(host)
+    const PUNCTUATION: [char; 2] = ['.', '-'];
+
+    let name = host.strip_prefix("*.").unwrap_or(host);
+    let has_valid_ends = !name.is_empty() && !name.starts_with(PUNCTUATION) && !name.ends_with(PUNCTUATION);
+    host.len() <= 253
+        && has_valid_ends
+        && name
+            .bytes()
+            .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-'))
 }
 
 /// Returns whether a host name, which may be empty or a wildcard, matches everything that `other` matches.

@@ -44,12 +44,13 @@ fn schema(fields: &Value) -> Value {
 
 /// Returns the kind that differs from the unknown kind `name` by case or by one character.
 pub(super) fn misspelt_kind(name: &str) -> Option<&'static str> {
-    let is_near = |kind: &&String| strsim::damerau_levenshtein(&name.to_lowercase(), &kind.to_lowercase()) <= 1;
-    KINDS
-        .keys()
-        .find(is_near)
-        .filter(|_| !KINDS.contains_key(name))
-        .map(String::as_str)
+    if KINDS.contains_key(name) {
+        return None;
+    }
+
+    let name = name.to_lowercase();
+    let mut kinds = KINDS.keys().map(String::as_str);
+    kinds.find(|kind| strsim::damerau_levenshtein(&name, &kind.to_lowercase()) <= 1)
 }
 
 pub(super) fn for_kind(name: &str) -> Option<&'static Value> {

@@ -17,7 +17,7 @@ use crate::{
     gateway::{
         listeners::{PARENTS, ParentListener, RouteParent},
         objects::Reference,
-        permissions::{admits, with_wildcards},
+        permissions::{admits, is_name, with_wildcards},
         route::{
             RouteInput,
             objects::{RouteSpec, readable},
@@ -358,7 +358,7 @@ pub(super) fn challenge_paths<'a>(paths: impl Iterator<Item = &'a str>) -> Vec<&
 }
 
 pub(super) fn claimed_names(host: &str, challenges: &[&str]) -> Vec<String> {
-    if host.len() > 253 || !regex!(r"^(?:(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)?$").is_match(host) {
+    if !host.is_empty() && !is_name(host) {
         Vec::new()
     } else if challenges.is_empty() || host.is_empty() || host.starts_with('*') {
         vec![host.to_owned()]
