@@ -112,6 +112,13 @@ pub(super) fn routes(backends: &Backends, [certificate, key]: [&str; 2], further
         };
         let mut route: Value = serde_json::from_str(&ingress(kind.name(), &kind.host(), "/", &[], backend))?;
         route["metadata"]["annotations"] = annotations(kind);
+        // A route with a credential would redirect the requests over HTTP/1.1 to HTTPS.
+        if matches!(
+            kind,
+            Kind::AuthUrl | Kind::AuthCache | Kind::Password | Kind::ApiKey | Kind::Jwt
+        ) {
+            route["metadata"]["annotations"]["haptic.rs/https-redirect"] = "false".into();
+        }
         if kind == Kind::Rewrite {
             let path = &mut route["spec"]["rules"][0]["http"]["paths"][0];
             path["path"] = "/app(/|$)(.*)".into();
