@@ -424,6 +424,31 @@ spec:
                 description: The kinds of Kubernetes objects that templates may declare with `resource()`, keyed by name.
                 maxProperties: 64
                 type: object
+              pluginLimitCeiling:
+                description: The highest limits that a module can give itself.
+                nullable: true
+                properties:
+                  memory:
+                    default: 256Mi
+                    description: 'The memory limit for one instance. Default: 256Mi.'
+                    maxLength: 32
+                    nullable: true
+                    pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
+                    x-kubernetes-int-or-string: true
+                  outputBytes:
+                    default: 16Mi
+                    description: 'The maximum size of the result of one call. Default: 16Mi.'
+                    maxLength: 32
+                    nullable: true
+                    pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
+                    x-kubernetes-int-or-string: true
+                  timeout:
+                    default: 10s
+                    description: 'The time limit for one call. Default: 10s.'
+                    maxLength: 64
+                    pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
+                    type: string
+                type: object
               plugins:
                 description: The `HAProxyPlugin` objects to load.
                 items:

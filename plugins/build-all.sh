@@ -33,6 +33,7 @@ digest_inputs() {
     find plugins sdk/Cargo.toml sdk/src wit Cargo.lock host/wasm/wasm-engine host/shared/{haproxy-lexer,md5-crypt,route-*,values} \
       host/pod/{backend-sockets,request-engine,request-module} \( -name target -o -name cases \) -prune \
       -o -type f ! -name '*.md' ! -name '.*' -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
+    find plugins -mindepth 3 -maxdepth 3 -name README.md -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
   } | sha256sum
 }
 

@@ -2,7 +2,7 @@
 # Builds the first-party plugins and copies each component to OUTPUT_DIR as <name>.wasm. The
 # result depends only on the sources and the Rust version.
 #
-# A plugin is a crate in one of the three groups that builds a cdylib. The others are shared libraries.
+# A plugin is a directory with a plugin.yaml. The other crates are shared libraries.
 #
 # usage: plugins/build.sh OUTPUT_DIR TARGET_DIR
 set -euo pipefail
@@ -35,16 +35,53 @@ wrapper=$(cksum <rustc-wrapper.sh)
 "${CARGO:-cargo}" build --locked --release --target wasm32-wasip2 --target-dir "$target" \
   --config "target.wasm32-wasip2.rustflags=['--cfg=wrapper_${wrapper%% *}']"
 
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+
+# Prints a number in WebAssembly's encoding.
+leb128() {
+  local value=$1
+  while ((value > 127)); do
+    printf '%b' "\\x$(printf %x $((value & 127 | 128)))"
+    value=$((value >> 7))
+  done
+  printf '%b' "\\x$(printf %x "$value")"
+}
+
+# Prints a custom section NAME with the content of FILE, if that exists.
+section() {
+  [ -e "$2" ] || return 0
+  cat "$2" >"$target/section"
+  printf '\0' && leb128 $((1 + ${#1} + $(wc -c <"$target/section")))
+  leb128 "${#1}" && printf %s "$1" && cat "$target/section"
+}
+
+# Prints the sections that `haptic plugin build` embeds. That command cannot run yet, because its binary embeds the result.
+describe() {
+  section description <(sed -n 's/^description: //p' "$1/plugin.yaml")
+  section version <(printf %s "$version")
+  section licenses <(printf Apache-2.0)
+  section haptic.manifest "$1/plugin.yaml"
+  section haptic.readme "$1/README.md"
+  section haptic.config-schema "$1/config.schema.json"
+  section haptic.settings-schema "$1/settings.schema.json"
+  section haptic.rules "$1/rules.yaml"
+}
+
 # The directory may have the modules of plugins that no longer exist.
 for module in "$output"/*.wasm; do
-  compgen -G "*/$(basename "$module" .wasm)/Cargo.toml" >/dev/null || rm -f "$module"
+  compgen -G "*/$(basename "$module" .wasm)/plugin.yaml" >/dev/null || rm -f "$module"
 done
-for manifest in {filters,handlers,validators}/*/Cargo.toml; do
-  grep -q '^crate-type = .*"cdylib"' "$manifest" || continue
-  plugin=$(basename "$(dirname "$manifest")")
-  built="$target/wasm32-wasip2/release/${plugin//-/_}.wasm"
-  # Keep the mtime of unchanged files, and replace changed files atomically.
-  if ! cmp -s "$built" "$output/$plugin.wasm"; then
-    cp "$built" "$output/.$plugin.wasm.$$" && mv "$output/.$plugin.wasm.$$" "$output/$plugin.wasm"
+for manifest in */*/plugin.yaml; do
+  project=$(dirname "$manifest")
+  plugin=$(basename "$project")
+  built=$output/.$plugin.wasm.$$
+  if [ -f "$project/rules.yaml" ]; then
+    printf '\0asm\x0d\0\x01\0' >"$built"
+  else
+    cp "$target/wasm32-wasip2/release/${plugin//-/_}.wasm" "$built"
   fi
+  describe "$project" >>"$built"
+
+  # Keep the mtime of unchanged files, and replace changed files atomically.
+  if cmp -s "$built" "$output/$plugin.wasm"; then rm "$built"; else mv "$built" "$output/$plugin.wasm"; fi
 done

@@ -57,6 +57,11 @@ pub struct RenderedOutput {
 
 /// The config type for a plugin without settings. It accepts `{}` or no config, and rejects any field.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(description = "The plugin has no config.")
+)]
 #[serde(deny_unknown_fields)]
 pub struct NoConfig {}
 

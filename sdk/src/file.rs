@@ -1,6 +1,8 @@
 use std::{borrow::Cow, cell::OnceCell, fmt};
 
-use crate::{Position, bindings::imports::haptic::plugin::files};
+use crate::Position;
+#[cfg(feature = "component")]
+use crate::bindings::imports::haptic::plugin::files;
 
 /// The number of bytes that [`Lines`] reads at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -13,6 +15,7 @@ pub struct File {
 }
 
 enum Content {
+    #[cfg(feature = "component")]
     Host(files::File),
     Memory(Vec<u8>),
 }
@@ -48,6 +51,7 @@ pub struct LinePosition {
 // === impl File ===
 
 impl File {
+    #[cfg(feature = "component")]
     pub(crate) fn from_host(file: files::File) -> Self {
         Self {
             content: Content::Host(file),
@@ -55,7 +59,8 @@ impl File {
         }
     }
 
-    pub(crate) fn in_memory(path: &str, content: impl Into<Vec<u8>>) -> Self {
+    /// Creates a file that is not in the host.
+    pub fn in_memory(path: &str, content: impl Into<Vec<u8>>) -> Self {
         Self {
             content: Content::Memory(content.into()),
             path: OnceCell::from(path.to_owned()),
@@ -65,6 +70,7 @@ impl File {
     /// Returns the path relative to the base directory, e.g. `general/errors/503.http`.
     pub fn path(&self) -> &str {
         self.path.get_or_init(|| match &self.content {
+            #[cfg(feature = "component")]
             Content::Host(file) => file.path(),
             Content::Memory(_) => String::new(),
         })
@@ -73,6 +79,7 @@ impl File {
     /// Returns the size in bytes, without reading the content.
     pub fn size(&self) -> u64 {
         match &self.content {
+            #[cfg(feature = "component")]
             Content::Host(file) => file.size(),
             Content::Memory(content) => content.len() as u64,
         }
@@ -81,6 +88,7 @@ impl File {
     /// Reads the whole content, which may not be valid UTF-8.
     pub fn read_all(&self) -> Cow<'_, [u8]> {
         match &self.content {
+            #[cfg(feature = "component")]
             Content::Host(file) => file.read_all().into(),
             Content::Memory(content) => content.into(),
         }
@@ -89,6 +97,7 @@ impl File {
     /// Reads up to `length` bytes from `offset`. Returns fewer bytes, or none, at the end of the file.
     pub fn read(&self, offset: u64, length: u64) -> Cow<'_, [u8]> {
         match &self.content {
+            #[cfg(feature = "component")]
             Content::Host(file) => file.read(offset, length).into(),
             Content::Memory(content) => {
                 let start = usize::try_from(offset).map_or(content.len(), |start| start.min(content.len()));

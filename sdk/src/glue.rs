@@ -161,9 +161,7 @@ pub fn configure<T, C: DeserializeOwned>(
     config: &str,
     new: impl FnOnce(C) -> Result<T, String>,
 ) -> Result<(), String> {
-    initialize(plugin, || {
-        new(serde_json::from_str(config).map_err(|error| config_error(&error))?)
-    })
+    initialize(plugin, || new(parse_config(config)?))
 }
 
 fn initialize<T>(plugin: &OnceCell<T>, create: impl FnOnce() -> Result<T, String>) -> Result<(), String> {
@@ -176,12 +174,24 @@ fn initialize<T>(plugin: &OnceCell<T>, create: impl FnOnce() -> Result<T, String
         .map_err(|_| "an instance can be configured only once".to_owned())
 }
 
-pub(crate) fn config_error(error: &serde_json::Error) -> String {
-    // Drop the position, because it refers to JSON that the host generated from `config`, not to the user's file.
-    let message = error.to_string();
-    message
-        .rsplit_once(" at line ")
-        .map_or(message.clone(), |(message, _)| message.to_owned())
+/// Reads a config or settings. An error starts with the path of its field.
+pub(crate) fn parse_config<C: DeserializeOwned>(json: &str) -> Result<C, String> {
+    let mut deserializer = serde_json::Deserializer::from_str(json);
+    serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
+        // Drop the position, because it refers to JSON that the host generated from `config`, not to the user's file.
+        let located = error.inner().to_string();
+        let message = located
+            .rsplit_once(" at line ")
+            .map_or(&*located, |(message, _)| message);
+
+        let depth = error.path().iter().count();
+        let names_its_field = depth == 1 && message.starts_with("unknown field");
+        if depth == 0 || names_its_field {
+            message.to_owned()
+        } else {
+            format!("{}: {message}", error.path())
+        }
+    })
 }
 
 pub fn auxiliary_file<T: AuxiliaryFileValidator>(

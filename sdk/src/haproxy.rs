@@ -19,31 +19,40 @@
 //! # Ok::<(), haptic_plugin_sdk::PluginError>(())
 //! ```
 //!
-//! The view does not check HAProxy's syntax. It does not expand variables, because a plugin has no environment.
+//! The view does not check HAProxy's syntax.
+//!
+//! # Unknown values
+//!
+//! A plugin has no environment, so it cannot expand a variable. It also cannot read a crt-list that is not rendered.
+//! Each element lists such gaps as [`Unknown`]. A rule must report one that concerns it, and never take it as safe.
 //!
 //! # Conditional blocks
 //!
 //! The view does not evaluate `.if`, so every branch counts. The binds and servers of all branches are listed. An
 //! element whose inherited settings depend on a branch is listed once for each *variant*, with the same line. A
 //! `defaults` or `global` section that starts inside a block counts as both present and absent. More than 256 variants
-//! are a [`PluginError`](crate::PluginError).
+//! are a [`PluginError`]. A bind also has a variant for each set of options that its certificates have.
 
 mod bind;
 mod crt_list;
 mod directive;
+mod effective;
 mod inheritance;
+mod json;
 mod keywords;
 // A link to the crate `haproxy-lexer`, so that the copy of the SDK in a plugin's project is complete.
 #[allow(unreachable_pub, reason = "the file is also the root of a crate")]
 mod lexer;
 mod options;
 mod outline;
+mod proxy_keywords;
 mod section;
 mod server;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod unknown;
 mod words;
 
 use std::{borrow::Cow, cell::RefCell, collections::BTreeMap, rc::Rc};
@@ -52,12 +61,15 @@ pub use self::{
     bind::Bind,
     crt_list::CrtList,
     directive::Directive,
+    effective::{EffectiveLine, EffectiveSection},
+    json::VIEW_PATH,
     lexer::is_blank,
     options::{LineOption, Options},
     section::{Section, SectionKind},
     server::Server,
     settings::ProxySettings,
     tls::{TlsBound, TlsBounds, TlsVersion},
+    unknown::{Unknown, UnknownCause, UnknownPart},
     words::{FirstWord, Words, first_word},
 };
 use self::{
@@ -66,7 +78,7 @@ use self::{
     outline::{Outline, read_outline},
     settings::{DefaultOptions, GlobalOptions},
 };
-use crate::RenderedOutput;
+use crate::{PluginError, RenderedOutput};
 
 /// The haproxy.cfg of a request. It holds the file's text, and splits a line into words only when that is needed.
 pub struct HaproxyConfig<'a> {
@@ -76,6 +88,8 @@ pub struct HaproxyConfig<'a> {
     proxy_settings: Inheritance<ProxySettings>,
     default_options: Inheritance<DefaultOptions>,
     global_options: Inheritance<GlobalOptions>,
+    effective_defaults: Inheritance<EffectiveSection>,
+    effective_global: Inheritance<EffectiveSection>,
     crt_lists: RefCell<BTreeMap<String, Option<Rc<CrtList>>>>,
 }
 
@@ -87,9 +101,11 @@ impl<'a> HaproxyConfig<'a> {
             request,
             outline: read_outline(&text),
             text,
-            proxy_settings: Inheritance::default(),
-            default_options: Inheritance::default(),
-            global_options: Inheritance::default(),
+            proxy_settings: Inheritance::from(SectionKind::Defaults),
+            default_options: Inheritance::from(SectionKind::Defaults),
+            global_options: Inheritance::from(SectionKind::Global),
+            effective_defaults: Inheritance::from(SectionKind::Defaults),
+            effective_global: Inheritance::from(SectionKind::Global),
             crt_lists: RefCell::default(),
         }
     }
@@ -97,6 +113,11 @@ impl<'a> HaproxyConfig<'a> {
     /// Returns the sections in the order of the file.
     pub fn sections(&self) -> impl Iterator<Item = Section<'_>> {
         (0..self.outline.sections.len()).map(|index| Section::new(self, index))
+    }
+
+    /// Returns the lines of all `global` sections, once for each [variant](self#conditional-blocks).
+    pub fn global(&self) -> Result<Vec<Rc<EffectiveSection>>, PluginError> {
+        self.effective_global.passed_on(self, &self.outline.last_global)
     }
 
     /// Returns the lines before the first section.

@@ -69,39 +69,60 @@
 //! [responses](RequestHandler::handle_response).
 //!
 //! The contract is defined by the WIT files in `wit/`. This crate only wraps it.
+#![cfg_attr(not(feature = "component"), allow(dead_code, reason = "the host uses only the view"))]
 
 mod contracts;
-pub mod data;
-mod decision;
-mod effects;
 mod file;
-mod filters;
-mod grants;
 pub mod haproxy;
-mod log;
 mod name;
-mod panic;
 mod report;
-mod request;
-pub mod routes;
-pub mod state;
-pub mod testing;
-
+#[cfg(feature = "schema")]
 #[doc(hidden)]
-pub mod bindings;
-#[doc(hidden)]
-pub mod glue;
+pub mod schema;
 
 pub use contracts::{
     AuxiliaryFile, AuxiliaryFileValidator, NoConfig, PluginError, RenderedOutput, RenderedOutputValidator,
 };
-pub use decision::{Decision, Edits, HeaderEdit, Response};
-pub use effects::{count, set_context, set_log_field, set_path, set_query};
 pub use file::{File, Line, Lines};
-pub use filters::{Arguments, Filter, FilterError, TemplateFilters};
-pub use grants::{HttpRequest, secret};
 pub use haproxy::HaproxyConfig;
-pub use log::{Level, log};
 pub use report::{Finding, Position, Report, Verdict};
-pub use request::{Headers, Request, RequestHandler, ResponseHead};
-pub use routes::{Route, Routes};
+
+#[cfg(feature = "component")]
+#[doc(hidden)]
+pub mod bindings;
+#[cfg(feature = "component")]
+pub mod data;
+#[cfg(feature = "component")]
+mod decision;
+#[cfg(feature = "component")]
+mod effects;
+#[cfg(feature = "component")]
+mod filters;
+#[cfg(feature = "component")]
+#[doc(hidden)]
+pub mod glue;
+#[cfg(feature = "component")]
+mod grants;
+#[cfg(feature = "component")]
+mod log;
+#[cfg(feature = "component")]
+mod panic;
+#[cfg(feature = "component")]
+mod request;
+#[cfg(feature = "component")]
+pub mod routes;
+#[cfg(feature = "component")]
+pub mod state;
+#[cfg(feature = "component")]
+pub mod testing;
+
+#[cfg(feature = "component")]
+pub use self::{
+    decision::{Decision, Edits, HeaderEdit, Response},
+    effects::{count, set_context, set_log_field, set_path, set_query},
+    filters::{Arguments, Filter, FilterError, TemplateFilters},
+    grants::{HttpRequest, secret},
+    log::{Level, log},
+    request::{Headers, Request, RequestHandler, ResponseHead},
+    routes::{Route, Routes},
+};

@@ -291,7 +291,7 @@ fn instantiate<T, C: DeserializeOwned>(
     } else {
         config
     };
-    let config = serde_json::from_value(config).map_err(|error| TestError::Config(glue::config_error(&error)))?;
+    let config = glue::parse_config(&config.to_string()).map_err(TestError::Config)?;
     new(config).map_err(TestError::Config)
 }
 

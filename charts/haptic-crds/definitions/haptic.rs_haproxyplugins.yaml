@@ -20,6 +20,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: Ready
       type: string
+    - jsonPath: .status.version
+      name: Version
+      type: string
     - jsonPath: .status.contracts
       name: Contracts
       type: string
@@ -37,6 +40,12 @@ spec:
           spec:
             description: A WebAssembly component that validates rendered output, provides template filters or handles requests.
             properties:
+              compileTime:
+                description: 'The CPU time that compiling the module may take, at most 1h. Default: 60s.'
+                maxLength: 64
+                nullable: true
+                pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
+                type: string
               config:
                 description: Plugin-specific configuration, which is passed to the plugin.
                 type: object
@@ -55,30 +64,24 @@ spec:
                 - Ignore
                 type: string
               limits:
-                default:
-                  memory: 64Mi
-                  outputBytes: 1Mi
-                  timeout: 100ms
                 description: Resource limits for a single plugin call.
                 properties:
                   memory:
-                    default: 64Mi
-                    description: 'The memory limit for one instance. Default: 64Mi.'
+                    description: 'The memory limit for one instance. Default: that of the module, or 64Mi.'
                     maxLength: 32
                     nullable: true
                     pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                     x-kubernetes-int-or-string: true
                   outputBytes:
-                    default: 1Mi
-                    description: 'The maximum size of the result of one call. Default: 1Mi.'
+                    description: 'The maximum size of the result of one call. Default: that of the module, or 1Mi.'
                     maxLength: 32
                     nullable: true
                     pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                     x-kubernetes-int-or-string: true
                   timeout:
-                    default: 100ms
-                    description: 'The time limit for one call. Default: 100ms.'
+                    description: 'The time limit for one call. Default: that of the module, or 100ms.'
                     maxLength: 64
+                    nullable: true
                     pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                     type: string
                 type: object
@@ -440,6 +443,10 @@ spec:
                 type: integer
               sha256:
                 description: The SHA-256 digest of the component in use.
+                nullable: true
+                type: string
+              version:
+                description: The version that the component in use states.
                 nullable: true
                 type: string
               witGeneration:

@@ -106,13 +106,12 @@ fn include(file: &Path) -> Result<String, String> {
     Ok(format!("include_bytes!({:?})", path.display().to_string()))
 }
 
-/// Returns the name of each package in `sources` that builds a component, sorted by name.
+/// Returns the name of each plugin in `sources`, sorted by name.
 fn find_plugins(sources: &Path) -> Result<Vec<String>, String> {
-    let is_component = |line: &str| line.starts_with("crate-type = ") && line.contains("\"cdylib\"");
     let mut names = Vec::new();
-    for group in ["filters", "handlers", "validators"] {
+    for group in ["filters", "handlers", "rules", "validators"] {
         for entry in fs::read_dir(sources.join(group)).into_iter().flatten().flatten() {
-            if fs::read_to_string(entry.path().join("Cargo.toml")).is_ok_and(|text| text.lines().any(is_component)) {
+            if entry.path().join("plugin.yaml").is_file() {
                 names.push(entry.file_name().to_string_lossy().into_owned());
             }
         }

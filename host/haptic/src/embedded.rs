@@ -19,7 +19,7 @@ pub(crate) fn register() -> anyhow::Result<()> {
     builtin::register(|| BuiltinModules {
         plugins: PLUGINS
             .iter()
-            .map(|&(name, module, image)| (name, EmbeddedModule { module, image }))
+            .map(|&(name, module, image)| (name, EmbeddedModule { name, module, image }))
             .collect(),
         request_engine: EngineModule::new(REQUEST_ENGINE),
     });

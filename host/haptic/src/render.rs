@@ -17,7 +17,7 @@ use haptic_command::{
     output::OutputOption,
 };
 use haptic_haproxy::engine;
-use haptic_model::{FileKind, Rendered};
+use haptic_model::{FileKind, Finding, FindingCode, MinorVersion, Rendered, Severity};
 use haptic_pipeline::{
     declared::{deployed_statuses, printable_objects},
     redact::redacted_from,
@@ -68,10 +68,10 @@ impl RenderOptions {
                 candidate.templates.extra_context[haptic_model::LISTS_ROUTES_SETTING] = true.into();
             }
         };
-        let (rendered, prepared) = self
-            .manifests
-            .render_with(minor, adjust)?
-            .map_err(NegativeResult::from)?;
+        let (rendered, prepared) = match self.manifests.render_with(minor, adjust)? {
+            Ok(render) => render,
+            Err(findings) => self.render_unvalidated(minor, adjust, findings)?,
+        };
         let code = offline::report(&rendered.findings);
         let (mut result, text) = if self.routes {
             route_list(&rendered, &prepared)?
@@ -81,6 +81,34 @@ impl RenderOptions {
         result["findings"] = json!(rendered.findings);
         self.output.print(&result, || text)?;
         Ok(code)
+    }
+
+    /// Returns the files that a validator has rejected or failed on, with the `findings` of that render.
+    fn render_unvalidated(
+        &self,
+        haproxy: MinorVersion,
+        adjust: impl FnOnce(&mut Loaded),
+        findings: Vec<Finding>,
+    ) -> anyhow::Result<(Rendered, Prepared)> {
+        let is_from_validator = |finding: &Finding| {
+            finding.severity == Severity::Error
+                && matches!(
+                    finding.code,
+                    FindingCode::PluginFailed | FindingCode::RefusedByValidator
+                )
+        };
+        if !findings.iter().any(is_from_validator) {
+            return Err(NegativeResult::from(findings).into());
+        }
+
+        let without_validators = |loaded: &mut Loaded| {
+            adjust(loaded);
+            loaded.candidate.validators.clear();
+        };
+        match self.manifests.render_with(haproxy, without_validators)? {
+            Ok((rendered, prepared)) => Ok((Rendered { findings, ..rendered }, prepared)),
+            Err(_) => Err(NegativeResult::from(findings).into()),
+        }
     }
 
     /// Returns the requested part of the render, as JSON and as text.

@@ -1,5 +1,6 @@
 name: webhook-signature
 language: rust
+description: Verifies the signatures of GitHub's and Stripe's webhooks
 request:
   timeout: 2s
   bodyBytes: 1048576

@@ -2,7 +2,7 @@
 
 use std::cell::{OnceCell, RefCell};
 
-use super::{config_error, error, unconfigured};
+use super::{error, parse_config, unconfigured};
 use crate::{
     Decision, Edits, HeaderEdit, PluginError, Request, RequestHandler, Response, ResponseHead,
     bindings::request::exports::haptic::plugin::{request_handler as contract, response_handler},
@@ -14,11 +14,7 @@ pub fn configure<T: RequestHandler>(plugin: &OnceCell<RefCell<T>>, config: &str,
 }
 
 pub(crate) fn create<T: RequestHandler>(config: &str, settings: &str) -> Result<T, String> {
-    let config = serde_json::from_str(config).map_err(|error| config_error(&error))?;
-    T::new(
-        config,
-        serde_json::from_str(settings).map_err(|error| config_error(&error))?,
-    )
+    T::new(parse_config(config)?, parse_config(settings)?)
 }
 
 pub fn handle<T: RequestHandler>(

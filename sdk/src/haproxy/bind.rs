@@ -3,8 +3,9 @@
 use std::{fmt, rc::Rc};
 
 use super::{
-    Options, Section, SectionKind, TlsVersion,
+    Options, Section, SectionKind, TlsVersion, Unknown, UnknownCause, UnknownPart,
     inheritance::{add_variants, walk},
+    keywords::CRT_LIST_OPTIONS,
     settings::DefaultOptions,
 };
 use crate::{PluginError, Position, name::write_name};
@@ -17,13 +18,17 @@ pub struct Bind<'a> {
     pub section: Section<'a>,
     /// Its addresses, as they are written: separated by commas.
     pub address: String,
-    /// Its options. With `ssl`, they include `ssl-default-bind-options`.
+    /// Its options. With `ssl`, they include the defaults from `global`. A certificate with options of its own, in a
+    /// crt-list or on a line `ssl-f-use`, is a further variant.
     pub options: Options,
     /// The options on its own line.
     pub own_options: Options,
     /// Its 1-based line.
     pub line: u32,
-    column: u32,
+    /// The 1-based column of its keyword.
+    pub column: u32,
+    /// What is unknown besides the options' own variables.
+    gaps: Vec<Unknown>,
 }
 
 pub(super) fn read_binds(section: Section<'_>) -> Result<Vec<Bind<'_>>, PluginError> {
@@ -54,23 +59,63 @@ pub(super) fn read_binds(section: Section<'_>) -> Result<Vec<Bind<'_>>, PluginEr
             }
         }
 
-        binds.extend(variants.into_iter().map(|options| Bind {
-            section,
-            address: words.text(1),
-            options,
-            own_options: own_options.clone(),
-            line: words.line(),
-            column: words.column(0),
-        }));
+        for options in variants {
+            let bind = Bind {
+                section,
+                address: words.text(1),
+                options,
+                own_options: own_options.clone(),
+                line: words.line(),
+                column: words.column(0),
+                gaps: section.unknown_before_options(&words, 1),
+            };
+            add_with_certificates(bind, &mut binds);
+        }
         Ok(())
     })?;
     Ok(binds)
+}
+
+/// Adds a bind, and its variants for the certificates that have options of their own.
+fn add_with_certificates<'a>(mut bind: Bind<'a>, binds: &mut Vec<Bind<'a>>) {
+    if !bind.options.has("ssl") {
+        binds.push(bind);
+        return;
+    }
+
+    let mut certificates = Vec::new();
+    for directive in bind.section.directives() {
+        if directive.keyword() == b"ssl-f-use" {
+            certificates.push(directive.options());
+        }
+    }
+    for option in bind.options.iter().filter(|option| option.name == "crt-list") {
+        match bind.section.config.crt_list(&option.value) {
+            Some(list) => certificates.extend_from_slice(&list.options),
+            None => bind.gaps.extend(CRT_LIST_OPTIONS.map(|name| Unknown {
+                part: UnknownPart::Setting(name.to_owned()),
+                cause: UnknownCause::MissingCrtList,
+                line: option.line,
+            })),
+        }
+    }
+
+    binds.push(bind.clone());
+    binds.extend(certificates.iter().map(|own| Bind {
+        options: own.over(&bind.options),
+        ..bind.clone()
+    }));
 }
 
 impl Bind<'_> {
     /// Returns the position of its line.
     pub fn position(&self) -> Position {
         self.section.position_at(self.line, self.column)
+    }
+
+    /// Returns what the view cannot know about it.
+    pub fn unknown(&self) -> Vec<Unknown> {
+        self.gaps.iter().cloned().chain(self.options.unknown()).collect()
     }
 
     /// Returns whether all its addresses use QUIC, which requires TLS 1.3 whatever the options allow.

@@ -1,9 +1,11 @@
 //! The crt-lists of `bind` lines. Options in brackets override the line's options for one certificate.
 
-use super::{Options, TlsBounds, is_blank, options::Word};
+use std::collections::BTreeSet;
+
+use super::{Options, TlsBounds, is_blank, options::Word, words::Expansion};
 use crate::{File, Lines};
 
-/// The TLS versions in a crt-list.
+/// The options in a crt-list.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct CrtList {
@@ -11,6 +13,8 @@ pub struct CrtList {
     pub path: String,
     /// The bounds of each entry that sets one.
     pub tls_bounds: Vec<TlsBounds>,
+    /// Each distinct set of options that an entry has.
+    pub options: Vec<Options>,
 }
 
 impl CrtList {
@@ -21,18 +25,26 @@ impl CrtList {
             directory.is_some_and(|directory| directory.is_empty() || directory.ends_with('/'))
         })?;
 
-        let mut tls_bounds = Vec::new();
+        let mut list = Self {
+            path: file.path().to_owned(),
+            tls_bounds: Vec::new(),
+            options: Vec::new(),
+        };
+        let mut seen = BTreeSet::new();
         let mut lines = Lines::of(file);
         while let Some(line) = lines.next_line() {
-            let bounds = Options::parse(line.number, bracketed_words(line.text)).tls_bounds();
+            let options = Options::parse(line.number, bracketed_words(line.text));
+            let bounds = options.tls_bounds();
             if bounds != TlsBounds::default() {
-                tls_bounds.push(bounds);
+                list.tls_bounds.push(bounds);
+            }
+
+            let words: Vec<_> = bracketed_words(line.text).map(|word| word.text.to_vec()).collect();
+            if !options.is_empty() && seen.insert(words) {
+                list.options.push(options);
             }
         }
-        Some(Self {
-            path: file.path().to_owned(),
-            tls_bounds,
-        })
+        Some(list)
     }
 }
 
@@ -49,6 +61,10 @@ fn bracketed_words(line: &[u8]) -> impl Iterator<Item = Word<'_>> {
     inside.split(|byte| is_blank(*byte)).filter_map(move |text| {
         let column = u32::try_from(offset + 1).unwrap_or(u32::MAX);
         offset += text.len() + 1;
-        (!text.is_empty()).then_some(Word { text, column })
+        (!text.is_empty()).then_some(Word {
+            text,
+            column,
+            expansion: Expansion::Literal,
+        })
     })
 }

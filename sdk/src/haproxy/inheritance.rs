@@ -13,17 +13,23 @@ pub(super) type Variants<T> = Vec<Rc<T>>;
 
 /// Settings that a section passes on.
 pub(super) trait Inherited: Clone + Default + PartialEq {
-    /// The kind of section that passes them on.
-    const SOURCE: SectionKind;
-    /// The first words of the lines that change them.
-    const KEYWORDS: &[&str];
+    /// Returns whether a line with this first word changes them.
+    fn reads(keyword: &[u8]) -> bool;
 
     fn apply(&mut self, directive: &Directive<'_>);
+
+    /// Adapts what a section has inherited, before its own lines apply.
+    fn enter(_: &mut Rc<Self>, _: Section<'_>) -> Result<(), PluginError> {
+        Ok(())
+    }
 }
 
 /// The settings at the end of each section that passes them on, by its index. They are resolved on first use.
-#[derive(Default)]
-pub(super) struct Inheritance<T>(OnceCell<BTreeMap<usize, Variants<T>>>);
+pub(super) struct Inheritance<T> {
+    /// The kind of section that passes them on.
+    source: SectionKind,
+    resolved: OnceCell<BTreeMap<usize, Variants<T>>>,
+}
 
 /// An open `.if` block.
 struct Block<T> {
@@ -33,6 +39,15 @@ struct Block<T> {
     finished: Variants<T>,
 }
 
+impl<T> From<SectionKind> for Inheritance<T> {
+    fn from(source: SectionKind) -> Self {
+        Self {
+            source,
+            resolved: OnceCell::new(),
+        }
+    }
+}
+
 impl<T: Inherited> Inheritance<T> {
     /// Returns the variants that the sections in `candidates` pass on.
     pub(super) fn passed_on(
@@ -40,17 +55,17 @@ impl<T: Inherited> Inheritance<T> {
         config: &HaproxyConfig<'_>,
         candidates: &[Option<usize>],
     ) -> Result<Variants<T>, PluginError> {
-        if let Some(resolved) = self.0.get() {
+        if let Some(resolved) = self.resolved.get() {
             return combine(resolved, candidates);
         }
 
         // A section inherits only from earlier ones, so one pass resolves all.
         let mut resolved = BTreeMap::new();
-        for section in config.sections().filter(|section| section.kind() == T::SOURCE) {
+        for section in config.sections().filter(|section| section.kind() == self.source) {
             let inherited = combine(&resolved, &section.outline().parent)?;
             resolved.insert(section.index, walk(section, inherited, |_, _| Ok(()))?);
         }
-        combine(self.0.get_or_init(|| resolved), candidates)
+        combine(self.resolved.get_or_init(|| resolved), candidates)
     }
 }
 
@@ -60,8 +75,12 @@ pub(super) fn walk<'a, T: Inherited>(
     mut variants: Variants<T>,
     mut visit: impl FnMut(&Directive<'a>, &[Rc<T>]) -> Result<(), PluginError>,
 ) -> Result<Variants<T>, PluginError> {
+    for variant in &mut variants {
+        T::enter(variant, section)?;
+    }
+
     let mut blocks: Vec<Block<T>> = Vec::new();
-    for directive in section.directives() {
+    for directive in section.directives().skip(1) {
         match (directive.keyword(), blocks.last_mut()) {
             (b".if", _) => blocks.push(Block {
                 remaining: variants.clone(),
@@ -79,7 +98,7 @@ pub(super) fn walk<'a, T: Inherited>(
                 block.close(&mut variants)?;
                 blocks.pop();
             }
-            (keyword, _) if T::KEYWORDS.iter().any(|known| known.as_bytes() == keyword) => {
+            (keyword, _) if T::reads(keyword) => {
                 for variant in &mut variants {
                     Rc::make_mut(variant).apply(&directive);
                 }

@@ -33,6 +33,13 @@ const FLAGS: &[&str] = &[
     "tls-tickets", "transparent", "v4v6", "v6only",
 ];
 
+/// The options that an entry of a crt-list can set.
+#[rustfmt::skip]
+pub(super) const CRT_LIST_OPTIONS: [&str; 18] = [
+    "allow-0rtt", "alpn", "ca-file", "ca-verify-file", "ciphers", "ciphersuites", "client-sigalgs", "crl-file",
+    "curves", "ecdhe", "ktls", "no-alpn", "no-ca-names", "npn", "sigalgs", "ssl-max-ver", "ssl-min-ver", "verify",
+];
+
 pub(super) fn takes_argument(name: &str) -> bool {
     WITH_ARGUMENT.binary_search(&name).is_ok() || name.starts_with("set-proxy-v2-tlv-fmt(")
 }

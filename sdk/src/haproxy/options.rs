@@ -1,12 +1,17 @@
 //! The options of `bind` and `server` lines.
 
 use super::{
-    Words,
+    Unknown, UnknownPart, Words,
     keywords::{is_flag, takes_argument},
+    words::Expansion,
 };
 
 /// A `bind` line may have several of these.
 const REPEATABLE: [&str; 3] = ["crt", "crt-list", "default-crt"];
+
+/// haptic's agent defines this variable, which expands to one of these options.
+const FALLBACK_VARIABLE: &[u8] = b"${HAPTIC_FALLBACK_TLS[*]}";
+const FALLBACK_OPTIONS: [&str; 2] = ["crt", "strict-sni"];
 
 /// The options that are in effect. A later option replaces an earlier one of its name, and `no-ssl` removes `ssl`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,11 +29,14 @@ pub struct LineOption {
     pub line: u32,
     /// The column of its argument, or of its keyword if it has none.
     pub column: u32,
+    /// What its variables make unknown.
+    pub(super) unknown: Vec<UnknownPart>,
 }
 
 pub(super) struct Word<'a> {
     pub(super) text: &'a [u8],
     pub(super) column: u32,
+    pub(super) expansion: Expansion,
 }
 
 impl Options {
@@ -41,6 +49,7 @@ impl Options {
             rest.map(|(index, text)| Word {
                 text,
                 column: words.column(index),
+                expansion: words.expansion(index),
             }),
         )
     }
@@ -66,6 +75,23 @@ impl Options {
         self.0.iter()
     }
 
+    /// Iterates over the names with their arguments.
+    pub fn values(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.iter().map(|option| (option.name.as_str(), option.value.as_str()))
+    }
+
+    /// Returns what the variables in the options make unknown.
+    pub fn unknown(&self) -> impl Iterator<Item = Unknown> {
+        self.0.iter().flat_map(|option| {
+            let parts = option.unknown.iter().cloned();
+            parts.map(|part| Unknown::variable(part, option.line))
+        })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn parse<'a>(line: u32, mut words: impl Iterator<Item = Word<'a>>) -> Self {
         let mut options = Self::default();
         while let Some(keyword) = words.next() {
@@ -74,12 +100,12 @@ impl Options {
                 value: String::new(),
                 line,
                 column: keyword.column,
+                unknown: unknown_of_keyword(&keyword),
             };
             if takes_argument(&option.name)
                 && let Some(argument) = words.next()
             {
-                option.value = String::from_utf8_lossy(argument.text).into_owned();
-                option.column = argument.column;
+                option.set_argument(&argument);
             }
             options.set(option);
         }
@@ -105,6 +131,45 @@ impl Options {
             self.0.retain(|earlier| self::subject(&earlier.name) != subject);
         }
         self.0.push(option);
+    }
+}
+
+impl LineOption {
+    /// Creates the option that a line in `global` sets with its argument.
+    pub(super) fn from_global(name: &str, words: &Words) -> Self {
+        let mut option = Self {
+            name: name.to_owned(),
+            value: String::new(),
+            line: words.line(),
+            column: 0,
+            unknown: Vec::new(),
+        };
+        option.set_argument(&Word {
+            text: words.get(1).unwrap_or_default(),
+            column: words.column(1),
+            expansion: words.expansion(1),
+        });
+        option
+    }
+
+    fn set_argument(&mut self, argument: &Word<'_>) {
+        self.value = String::from_utf8_lossy(argument.text).into_owned();
+        self.column = argument.column;
+        match argument.expansion {
+            Expansion::Literal => {}
+            Expansion::OneWord => self.unknown.push(UnknownPart::Setting(self.name.clone())),
+            Expansion::AnyWords => self.unknown.push(UnknownPart::Everything),
+        }
+    }
+}
+
+fn unknown_of_keyword(keyword: &Word<'_>) -> Vec<UnknownPart> {
+    match (keyword.expansion, keyword.text) {
+        (Expansion::Literal, _) => Vec::new(),
+        (_, FALLBACK_VARIABLE) => FALLBACK_OPTIONS
+            .map(|name| UnknownPart::Setting(name.to_owned()))
+            .into(),
+        _ => vec![UnknownPart::Everything],
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Range, rc::Rc};
 
-use super::{Directive, SectionKind, directive::directives};
+use super::{Directive, SectionKind, Unknown, UnknownCause, UnknownPart, directive::directives};
 
 /// The sections of which one applies, by index. There are several only after conditional blocks. `None` stands for
 /// HAProxy's built-in defaults.
@@ -29,6 +29,10 @@ pub(super) struct SectionOutline {
     pub(super) parent: Candidates,
     /// The last `global` section before it.
     pub(super) global: Candidates,
+    /// Whether it starts inside a conditional block.
+    pub(super) is_conditional: bool,
+    /// The first reason that its lines are not known, or else the reason of a section that it inherits from.
+    pub(super) unknown: Option<Unknown>,
 }
 
 pub(super) fn read_outline(text: &[u8]) -> Outline {
@@ -41,23 +45,64 @@ pub(super) fn read_outline(text: &[u8]) -> Outline {
         built_in,
     };
 
-    let mut open_blocks = 0_usize;
+    // For each open block, the number of sections before it.
+    let mut open_blocks = Vec::new();
+    // After a branch that has started a section, the sections from this index on may get the next line.
+    let mut possible_owners = None;
     for directive in directives(text, 1) {
         match directive.keyword() {
-            b".if" => open_blocks += 1,
-            b".endif" => open_blocks = open_blocks.saturating_sub(1),
-            word => {
-                if let Some((keyword, kind)) = SectionKind::from_keyword(word) {
-                    outline.start_section(&directive, keyword, kind, text.len());
-                    outline.offer_last_section(open_blocks);
+            b".if" => open_blocks.push(outline.sections.len()),
+            keyword @ (b".elif" | b".else" | b".endif") => {
+                if let Some(before) = open_blocks.last().filter(|before| **before < outline.sections.len()) {
+                    possible_owners = Some(before.saturating_sub(1));
+                }
+                if keyword == b".endif" {
+                    open_blocks.pop();
                 }
             }
+            keyword if keyword.starts_with(b".") => {}
+            word if let Some((keyword, kind)) = SectionKind::from_keyword(word) => {
+                possible_owners = None;
+                outline.start_section(&directive, keyword, kind, text.len());
+                outline.offer_last_section(open_blocks.len());
+            }
+            _ if let Some(first) = possible_owners.take() => {
+                outline.mark_unknown(first, UnknownCause::ConditionalSection, directive.line());
+            }
+            word if word.contains(&b'$') && directive.words().is_unknown(0) => {
+                let last = outline.sections.len().saturating_sub(1);
+                outline.mark_unknown(last, UnknownCause::Variable, directive.line());
+            }
+            _ => {}
         }
     }
+
+    outline.pass_on_unknown();
     outline
 }
 
 impl Outline {
+    fn mark_unknown(&mut self, first: usize, cause: UnknownCause, line: u32) {
+        for section in self.sections.iter_mut().skip(first) {
+            section.unknown.get_or_insert(Unknown {
+                part: UnknownPart::Everything,
+                cause,
+                line,
+            });
+        }
+    }
+
+    fn pass_on_unknown(&mut self) {
+        for index in 0..self.sections.len() {
+            let section = &self.sections[index];
+            let mut sources = section.parent.iter().chain(&*section.global).flatten();
+            let inherited = sources.find_map(|source| self.sections[*source].unknown.clone());
+
+            let own = &mut self.sections[index].unknown;
+            *own = own.take().or(inherited);
+        }
+    }
+
     fn start_section(&mut self, header: &Directive<'_>, keyword: &'static str, kind: SectionKind, end: usize) {
         if let Some(previous) = self.sections.last_mut() {
             previous.bytes.end = header.offset;
@@ -87,13 +132,17 @@ impl Outline {
             bytes: header.offset..end,
             parent: parent.clone(),
             global: self.last_global.clone(),
+            is_conditional: false,
+            unknown: None,
         });
     }
 
     /// Lets later sections inherit from the last one.
     fn offer_last_section(&mut self, open_blocks: usize) {
         let index = self.sections.len() - 1;
-        let section = &self.sections[index];
+        let section = &mut self.sections[index];
+        section.is_conditional = open_blocks > 0;
+
         let offer = |candidates: &mut Candidates| {
             // HAProxy may skip a conditional section, and then an earlier one applies.
             let earlier: &[_] = if open_blocks > 0 { candidates } else { &[] };

@@ -3,8 +3,9 @@
 use std::{fmt, rc::Rc};
 
 use super::{
-    Bind, Directive, HaproxyConfig, ProxySettings, Server, bind::read_binds, directive::directives, inheritance::walk,
-    outline::SectionOutline, server::read_servers,
+    Bind, Directive, EffectiveSection, HaproxyConfig, ProxySettings, Server, Unknown, UnknownPart, Words,
+    bind::read_binds, directive::directives, inheritance::walk, outline::SectionOutline, server::read_servers,
+    words::Expansion,
 };
 use crate::{PluginError, Position, name::write_name};
 
@@ -65,7 +66,28 @@ impl<'a> Section<'a> {
         self.position_at(self.line(), self.outline().column)
     }
 
-    /// Returns its own lines, starting with the one that names it.
+    /// Returns whether it starts inside a conditional block, so that HAProxy may skip it.
+    pub fn is_conditional(self) -> bool {
+        self.outline().is_conditional
+    }
+
+    /// Returns the reason that it may have any line, or lack one. Its lines and settings list their own variables.
+    pub fn unknown(self) -> Option<&'a Unknown> {
+        self.outline().unknown.as_ref()
+    }
+
+    /// Returns the lines in effect with its `defaults`, once for each [variant](super#conditional-blocks).
+    pub fn effective(self) -> Result<Vec<Rc<EffectiveSection>>, PluginError> {
+        let inheritance = match self.kind() {
+            SectionKind::Global => &self.config.effective_global,
+            _ => &self.config.effective_defaults,
+        };
+        let inherited = inheritance.passed_on(self.config, &self.outline().parent)?;
+        walk(self, inherited, |_, _| Ok(()))
+    }
+
+    /// Returns its own lines in all branches, starting with the one that names it. [`Section::effective`] has those that
+    /// are in effect.
     pub fn directives(self) -> impl Iterator<Item = Directive<'a>> {
         directives(&self.config.text[self.outline().bytes.clone()], self.line())
     }
@@ -93,7 +115,20 @@ impl<'a> Section<'a> {
         &self.config.outline.sections[self.index]
     }
 
-    pub(super) fn position_at(self, line: u32, column: u32) -> Position {
+    /// Returns what is unknown about one of its servers or binds, apart from the variables in the options.
+    pub(super) fn unknown_before_options(self, words: &Words, address_index: usize) -> Vec<Unknown> {
+        let mut unknown = Vec::from_iter(self.unknown().cloned());
+        if words.is_unknown(address_index) {
+            unknown.push(Unknown::variable(UnknownPart::Address, words.line()));
+        }
+        if (1..=address_index).any(|index| words.expansion(index) == Expansion::AnyWords) {
+            unknown.push(Unknown::variable(UnknownPart::Everything, words.line()));
+        }
+        unknown
+    }
+
+    /// Returns the position of a line and a column in haproxy.cfg.
+    pub fn position_at(self, line: u32, column: u32) -> Position {
         Position::at(self.config.request.config.path(), line, column)
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{
-    Options, Section, TlsVersion,
+    Options, Section, TlsVersion, Unknown,
     inheritance::{add_variants, walk},
 };
 use crate::{PluginError, Position, name::write_name};
@@ -18,12 +18,15 @@ pub struct Server<'a> {
     pub name: String,
     /// Its address, as it is written.
     pub address: String,
-    /// Its options, with those of `default-server`. With TLS, they include `ssl-default-server-options`, and
+    /// Its options, with those of `default-server`. With TLS, they include the defaults from `global`, and
     /// `ssl-server-verify` as `verify`.
     pub options: Options,
     /// Its 1-based line.
     pub line: u32,
-    column: u32,
+    /// The 1-based column of its keyword.
+    pub column: u32,
+    /// What is unknown besides the options' own variables.
+    gaps: Vec<Unknown>,
 }
 
 pub(super) fn read_servers(section: Section<'_>) -> Result<Vec<Server<'_>>, PluginError> {
@@ -51,6 +54,7 @@ pub(super) fn read_servers(section: Section<'_>) -> Result<Vec<Server<'_>>, Plug
             options,
             line: words.line(),
             column: words.column(0),
+            gaps: section.unknown_before_options(&words, address_index),
         }));
         Ok(())
     })?;
@@ -91,6 +95,16 @@ impl Server<'_> {
     /// Returns the position of its line.
     pub fn position(&self) -> Position {
         self.section.position_at(self.line, self.column)
+    }
+
+    /// Returns what the view cannot know about it.
+    pub fn unknown(&self) -> Vec<Unknown> {
+        self.gaps.iter().cloned().chain(self.options.unknown()).collect()
+    }
+
+    /// Returns whether its requests or its health checks use TLS.
+    pub fn has_tls(&self) -> bool {
+        self.options.has("ssl") || self.options.has("check-ssl")
     }
 
     /// Returns how its certificate is verified if it has TLS: `required`, which is HAProxy's default, or `none`.

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Directive, LineOption, Options, SectionKind, inheritance::Inherited};
+use super::{Directive, LineOption, Options, Unknown, inheritance::Inherited, proxy_keywords::alternatives};
 
 /// The settings of a frontend or backend, with those of its `defaults` section.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub struct ProxySettings {
     mode: Option<String>,
     timeouts: BTreeMap<String, Duration>,
     options: BTreeSet<String>,
+    /// By the first two words of the line that causes it.
+    unknown: BTreeMap<String, Unknown>,
 }
 
 /// The options for the servers and binds on later lines.
@@ -44,18 +46,39 @@ impl ProxySettings {
         &self.timeouts
     }
 
+    /// Returns the timeouts in milliseconds, rounded up as HAProxy does.
+    pub fn timeout_milliseconds(&self) -> impl Iterator<Item = (&str, i64)> {
+        self.timeouts.iter().map(|(name, timeout)| {
+            let milliseconds = timeout.as_micros().div_ceil(1000);
+            (name.as_str(), i64::try_from(milliseconds).unwrap_or(i64::MAX))
+        })
+    }
+
     /// Returns the names that a line `option` enables, and no later `no option` disables.
     pub fn options(&self) -> &BTreeSet<String> {
         &self.options
     }
+
+    /// Returns what variables make unknown. The settings are `mode`, `timeout`, and `option` with its `no` and `default`.
+    pub fn unknown(&self) -> impl Iterator<Item = &Unknown> {
+        self.unknown.values()
+    }
 }
 
 impl Inherited for ProxySettings {
-    const SOURCE: SectionKind = SectionKind::Defaults;
-    const KEYWORDS: &[&str] = &["mode", "timeout", "option", "no", "default"];
+    fn reads(keyword: &[u8]) -> bool {
+        matches!(keyword, b"mode" | b"timeout" | b"option" | b"no" | b"default")
+    }
 
     fn apply(&mut self, directive: &Directive<'_>) {
         let words = directive.words();
+        let subject = match directive.keyword() {
+            b"mode" => String::new(),
+            _ => format!("{} {}", words.text(0), words.text(1)),
+        };
+        self.unknown.remove(&subject);
+        self.unknown.extend(words.unknown().map(|unknown| (subject, unknown)));
+
         match directive.keyword() {
             b"mode" => self.mode = Some(words.text(1)),
             b"timeout" => {
@@ -65,6 +88,9 @@ impl Inherited for ProxySettings {
                 }
             }
             b"option" => {
+                let replaced = alternatives(&format!("option {}", words.text(1)));
+                self.options
+                    .retain(|name| !replaced.contains(&format!("option {name}").as_str()));
                 self.options.insert(words.text(1));
             }
             _ if words.get(1) == Some(b"option") => {
@@ -93,8 +119,9 @@ fn parse_timeout(text: &str) -> Option<Duration> {
 // === impl DefaultOptions ===
 
 impl Inherited for DefaultOptions {
-    const SOURCE: SectionKind = SectionKind::Defaults;
-    const KEYWORDS: &[&str] = &["default-server", "default-bind"];
+    fn reads(keyword: &[u8]) -> bool {
+        matches!(keyword, b"default-server" | b"default-bind")
+    }
 
     fn apply(&mut self, directive: &Directive<'_>) {
         match directive.keyword() {
@@ -107,26 +134,25 @@ impl Inherited for DefaultOptions {
 // === impl GlobalOptions ===
 
 impl Inherited for GlobalOptions {
-    const SOURCE: SectionKind = SectionKind::Global;
-    const KEYWORDS: &[&str] = &[
-        "ssl-default-server-options",
-        "ssl-default-bind-options",
-        "ssl-server-verify",
-    ];
+    fn reads(keyword: &[u8]) -> bool {
+        keyword.starts_with(b"ssl-default-") || keyword == b"ssl-server-verify"
+    }
 
     fn apply(&mut self, directive: &Directive<'_>) {
-        match directive.keyword() {
-            b"ssl-default-server-options" => self.server.apply(&directive.options()),
-            b"ssl-default-bind-options" => self.bind.apply(&directive.options()),
-            _ => {
-                let words = directive.words();
-                self.server_verify = Some(LineOption {
-                    name: "verify".to_owned(),
-                    value: words.text(1),
-                    line: words.line(),
-                    column: words.column(1),
-                });
+        let words = directive.words();
+        match words.text(0).as_str() {
+            "ssl-default-server-options" => self.server.apply(&directive.options()),
+            "ssl-default-bind-options" => self.bind.apply(&directive.options()),
+            "ssl-server-verify" => self.server_verify = Some(LineOption::from_global("verify", &words)),
+            // HAProxy accepts this line, but applies it to no bind.
+            "ssl-default-bind-client-sigalgs" => {}
+            keyword if let Some(name) = keyword.strip_prefix("ssl-default-bind-") => {
+                self.bind.set(LineOption::from_global(name, &words));
             }
+            keyword if let Some(name) = keyword.strip_prefix("ssl-default-server-") => {
+                self.server.set(LineOption::from_global(name, &words));
+            }
+            _ => {}
         }
     }
 }

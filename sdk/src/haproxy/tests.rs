@@ -24,8 +24,10 @@ fn verification(server: &Server<'_>) -> String {
 
 fn bind_versions(request: &RenderedOutput) -> Vec<&'static str> {
     let config = HaproxyConfig::of(request);
-    let binds = config.sections().flat_map(|section| section.binds().unwrap());
+    let mut binds: Vec<_> = config.sections().flat_map(|section| section.binds().unwrap()).collect();
+    binds.dedup_by_key(|bind| bind.line);
     binds
+        .iter()
         .map(|bind| bind.min_tls_version().map_or("", TlsVersion::name))
         .collect()
 }
@@ -223,4 +225,117 @@ fn elements_have_their_positions_and_names() {
         (server.to_string(), server.position()),
         ("server web1 of listen app".into(), at(5, 2))
     );
+}
+
+/// Returns the lines of each variant of the last section.
+fn effective_lines(text: &str) -> Vec<String> {
+    let request = testing::rendered_output(text);
+    let config = HaproxyConfig::of(&request);
+    let variants = config.sections().last().unwrap().effective().unwrap();
+    let join = |variant: &Rc<EffectiveSection>| {
+        let lines: Vec<_> = variant.lines().map(ToString::to_string).collect();
+        lines.join("; ")
+    };
+    variants.iter().map(join).collect()
+}
+
+/// Returns a value of each variant of each bind in the last section.
+fn binds<T>(text: &str, list: &str, read: impl Fn(&Bind<'_>) -> T) -> Vec<T> {
+    let mut request = testing::rendered_output(text);
+    request.files.push(testing::file("site.list", list));
+    let config = HaproxyConfig::of(&request);
+    let binds = config.sections().last().unwrap().binds().unwrap();
+    binds.iter().map(read).collect()
+}
+
+#[test]
+fn a_proxy_inherits_the_lines_of_its_side() {
+    let defaults = "defaults\n maxconn 5\n retries 1\n stats enable\n no option redispatch\n";
+    for (section, expected) in [
+        ("frontend a", "maxconn 5; stats enable"),
+        ("backend a", "retries 1; stats enable; no option redispatch"),
+        ("listen a", "maxconn 5; retries 1; stats enable; no option redispatch"),
+    ] {
+        assert_eq!(effective_lines(&format!("{defaults}{section}")), [expected]);
+    }
+}
+
+#[test]
+fn an_own_line_replaces_or_follows_an_inherited_one() {
+    for (inherited, own, expected) in [
+        ("timeout server 1s", "timeout server 2s", "timeout server 2s"),
+        ("option httplog", "option tcplog", "option tcplog"),
+        ("option forwarded", "no option forwarded", "no option forwarded"),
+        (
+            "stats auth a:b",
+            "stats uri /\n stats enable",
+            "stats uri /; stats enable",
+        ),
+        ("log global", "no log", "no log"),
+        ("errorfile 503 a", "errorloc 503 /b", "errorloc 503 /b"),
+        ("errorfile 503 a", "errorfile 502 b", "errorfile 503 a; errorfile 502 b"),
+        (
+            "http-request deny",
+            "http-request allow",
+            "http-request deny; http-request allow",
+        ),
+    ] {
+        let text = format!("defaults base\n {inherited}\nlisten a from base\n {own}");
+        assert_eq!(effective_lines(&text), [expected]);
+    }
+}
+
+#[test]
+fn a_conditional_line_is_absent_from_one_variant() {
+    let text = "frontend a\n bind :80\n.if defined(LOGIN)\n http-request auth\n.endif";
+    assert_eq!(effective_lines(text), ["bind :80; http-request auth", "bind :80"]);
+}
+
+#[test]
+fn a_line_after_a_conditional_section_makes_both_sections_unknown() {
+    let unknown = |text: &str| {
+        let request = testing::rendered_output(text);
+        let config = HaproxyConfig::of(&request);
+        Vec::from_iter(config.sections().map(|section| section.unknown().is_some()))
+    };
+    let start = "backend a\nbackend b\n.if defined(C)\nbackend c\n retries 1\n.endif\n";
+    assert_eq!(unknown(&format!("{start}backend d")), [false; 4]);
+    assert_eq!(
+        unknown(&format!("{start} retries 2\nbackend d")),
+        [false, true, true, false]
+    );
+}
+
+#[test]
+fn each_certificate_with_options_is_a_variant_of_its_bind() {
+    let text = "frontend a\n bind :443 ssl crt-list site.list verify required\n ssl-f-use crt c.pem verify optional";
+    let list = "a.pem [verify none] a.test\nb.pem [verify none] b.test\nd.pem\n";
+    let verify = binds(text, list, |bind| bind.options.value("verify").unwrap().to_owned());
+    assert_eq!(verify, ["required", "optional", "none"]);
+}
+
+#[test]
+fn binds_and_servers_have_the_ciphers_of_global() {
+    let text = "global\n ssl-default-bind-ciphers A\n ssl-default-server-ciphers B\n\
+                listen a\n bind :1 ssl\n bind :2 ssl ciphers C\n bind :3\n server s 192.0.2.1:1 ssl";
+    let ciphers = |options: &Options| options.value("ciphers").unwrap_or_default().to_owned();
+    assert_eq!(binds(text, "", |bind| ciphers(&bind.options)), ["A", "C", ""]);
+    assert_eq!(servers(text, |server| ciphers(&server.options)), ["s B"]);
+}
+
+#[test]
+fn a_variable_or_a_missing_list_makes_only_its_options_unknown() {
+    for (options, verify, ssl) in [
+        ("crt \"${FILE}\"", false, false),
+        ("verify \"${MODE}\"", true, false),
+        ("verify '${MODE}'", false, false),
+        ("\"${MORE}\"", true, true),
+        ("crt \"${FILE[*]}\"", true, true),
+        ("crt-list other.list", true, false),
+    ] {
+        let affects = |bind: &Bind<'_>, name| bind.unknown().iter().any(|unknown| unknown.affects(name));
+        let text = format!("frontend a\n bind \"${{ADDRESS}}\" ssl {options}");
+        let found = binds(&text, "", |bind| (affects(bind, "verify"), affects(bind, "ssl")));
+        assert_eq!(found, [(verify, ssl)], "{options}");
+    }
 }

@@ -8,6 +8,7 @@ use super::{LineOption, Options};
 
 /// A TLS version. It displays and deserializes as HAProxy names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub enum TlsVersion {
     /// `SSLv3`

@@ -3,7 +3,10 @@
 //! It handles quotes, escapes, comments and all whitespace that HAProxy recognizes. It does not expand `${VARIABLES}`,
 //! because plugins have no environment.
 
-use super::lexer::{Token, TokenKind, tokens};
+use super::{
+    Unknown, UnknownPart,
+    lexer::{Token, TokenKind, tokens},
+};
 use crate::{File, Position};
 
 /// The words of one line, with quotes and escapes resolved and the comment removed. Reuse it across lines to avoid
@@ -22,6 +25,17 @@ struct Word {
     /// Range in `bytes`.
     start: usize,
     end: usize,
+    expansion: Expansion,
+}
+
+/// What HAProxy makes of a word's variables.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Expansion {
+    #[default]
+    Literal,
+    OneWord,
+    /// From `${NAME[*]}`.
+    AnyWords,
 }
 
 /// The first word of a line, if it can be determined without resolving quotes or escapes.
@@ -65,11 +79,13 @@ impl Words {
             let start = self.bytes.len();
             let mut end_in_line = first.span.end;
             let mut nul = None;
+            let mut expansion = Expansion::Literal;
             for token in std::iter::once(first).chain(tokens.by_ref().take_while(|next| next.kind != TokenKind::Blank))
             {
                 if token.kind == TokenKind::Escape(0) {
                     nul.get_or_insert(self.bytes.len());
                 }
+                expansion = expansion.max(Expansion::of(&token, text));
                 end_in_line = token.span.end;
                 self.push_decoded(token, text);
             }
@@ -78,7 +94,12 @@ impl Words {
             if start == end {
                 return;
             }
-            self.words.push(Word { column, start, end });
+            self.words.push(Word {
+                column,
+                start,
+                end,
+                expansion,
+            });
             if text.get(end_in_line) == Some(&b'\r') {
                 return;
             }
@@ -89,12 +110,6 @@ impl Words {
         match kind {
             TokenKind::Blank | TokenKind::Quote => {}
             TokenKind::Escape(byte) => self.bytes.push(byte),
-            // Dropping it is stricter than HAProxy, which keeps it and then fails to recognize the keyword. HAProxy rejects
-            // `\x` without two hexadecimal digits.
-            TokenKind::Backslash
-                if line
-                    .get(span.end)
-                    .is_some_and(|next| next.is_ascii_alphanumeric() && *next != b'x') => {}
             TokenKind::Backslash | TokenKind::Text | TokenKind::Variable => self.bytes.extend_from_slice(&line[span]),
         }
     }
@@ -107,6 +122,29 @@ impl Words {
     /// Returns the word at `index` as lossy UTF-8, or an empty string if there is none.
     pub fn text(&self, index: usize) -> String {
         String::from_utf8_lossy(self.get(index).unwrap_or_default()).into_owned()
+    }
+
+    /// Returns whether the word at `index` has a variable, or may be moved by an earlier one that expands to several words.
+    pub fn is_unknown(&self, index: usize) -> bool {
+        let earlier = &self.words[..index.min(self.words.len())];
+        self.expansion(index) != Expansion::Literal || earlier.iter().any(|word| word.expansion == Expansion::AnyWords)
+    }
+
+    pub(super) fn expansion(&self, index: usize) -> Expansion {
+        self.words.get(index).map_or_default(|word| word.expansion)
+    }
+
+    /// Returns what the variables of the line make unknown.
+    pub fn unknown(&self) -> Option<Unknown> {
+        let first = self
+            .words
+            .iter()
+            .position(|word| word.expansion != Expansion::Literal)?;
+        let part = match first {
+            0 => UnknownPart::Everything,
+            _ => UnknownPart::Setting(self.text(0)),
+        };
+        Some(Unknown::variable(part, self.line))
     }
 
     /// Returns the number of words.
@@ -146,6 +184,21 @@ impl Words {
     /// Returns the position of the word at `index`, with the same fallback as [`Words::column`].
     pub fn position(&self, index: usize, file: &File) -> Position {
         Position::at(file.path(), self.line, self.column(index))
+    }
+}
+
+// === impl Expansion ===
+
+impl Expansion {
+    fn of(token: &Token, line: &[u8]) -> Self {
+        if token.kind != TokenKind::Variable {
+            return Self::Literal;
+        }
+
+        match memchr::memmem::find(&line[token.span.clone()], b"[*]") {
+            Some(_) => Self::AnyWords,
+            None => Self::OneWord,
+        }
     }
 }
 
@@ -225,10 +278,10 @@ mod tests {
     }
 
     #[test]
-    fn drops_backslash_before_unknown_letter() {
+    fn keeps_the_backslash_of_a_character_class() {
         assert_eq!(
-            split(r#"b\ind "b\ind" 'b\ind'"#),
-            [word(1, "bind"), word(7, "bind"), word(15, r"b\ind")]
+            split(r#"v\d+ "v\d+" 'v\d+'"#),
+            [word(1, r"v\d+"), word(6, r"v\d+"), word(13, r"v\d+")]
         );
     }
 

@@ -3,6 +3,7 @@
 pub(crate) mod idle;
 
 mod filters;
+mod go_library;
 mod load;
 mod native;
 mod neighbours;
@@ -21,9 +22,10 @@ pub(crate) fn measure(subject: &Subject, section: Option<&str>) -> Result<()> {
     println!("\nplugin host {}, contract haptic:plugin@1", env!("CARGO_PKG_VERSION"));
     let cache = tempfile::tempdir()?;
     let host = PluginHost::new(Some(cache.path().to_owned()))?;
-    let sections: [(&str, &dyn Fn() -> Result<()>); 5] = [
+    let sections: [(&str, &dyn Fn() -> Result<()>); 6] = [
         ("load", &|| load::measure(subject)),
         ("validators", &|| validators::measure(subject, &host)),
+        ("go-library", &|| go_library::measure(subject, &host)),
         ("filters", &|| filters::measure(subject, &host)),
         ("neighbours", &|| neighbours::measure(subject, &host)),
         ("idle", &|| idle::measure(subject)),
@@ -57,11 +59,12 @@ pub(crate) fn plugin(
     )?)
 }
 
-/// Lists the modules of all first-party plugins, sorted by name.
+/// Lists the modules of all first-party plugins that have code, sorted by name.
 fn modules(subject: &Subject) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(&subject.plugins).context("listing the plugins")?;
     let mut modules = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     modules.retain(|path| path.extension().is_some_and(|extension| extension == "wasm"));
+    modules.retain(|path| !fs::read(path).is_ok_and(|bytes| haptic_plugin_host::rule_set::is_rule_set(&bytes)));
     modules.sort();
     Ok(modules)
 }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 39] = [
+const HOST_CRATES: [(&str, &[&str], &str); 40] = [
     (
         "haptic-api",
         &["haptic-model"],
@@ -53,6 +53,11 @@ const HOST_CRATES: [(&str, &[&str], &str); 39] = [
         "the Wasm host handles files and reports and must not depend on how they are used",
     ),
     (
+        "haptic-plugin-metadata",
+        &["haptic-api", "haptic-plugin-host", "haptic-wasm-engine"],
+        "the controller and the tools for authors read a module's description in the same way",
+    ),
+    (
         "haptic-plugin-fetch",
         &["haptic-model", "haptic-http"],
         "fetching and verifying modules is independent of the Wasm host and of the objects that reference them",
@@ -70,6 +75,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 39] = [
             "haptic-api",
             "haptic-model",
             "haptic-plugin-host",
+            "haptic-plugin-metadata",
             "haptic-protocol-v1",
         ],
         "plugin tests use the same host and limits as the controller, without depending on the controller",
@@ -177,6 +183,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 39] = [
             "haptic-model",
             "haptic-plugin-fetch",
             "haptic-plugin-host",
+            "haptic-plugin-metadata",
             "haptic-request-api",
             "haptic-request-checks",
             "haptic-store",
@@ -363,8 +370,10 @@ const HOST_CRATES: [(&str, &[&str], &str); 39] = [
             "haptic-request-checks",
             "haptic-plugin-host",
             "haptic-plugin-fetch",
+            "haptic-plugin-metadata",
             "haptic-plugin-testing",
             "haptic-protocol-v1",
+            "haptic-http",
         ],
         "the tools for plugin authors need no cluster and no controller",
     ),

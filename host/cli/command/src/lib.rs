@@ -18,8 +18,6 @@ pub mod route_policy;
 pub mod stand_ins;
 pub mod stop;
 
-use std::process::ExitCode;
-
 pub use haptic_translator::VerifiedServer;
 
 /// Exit codes, as documented in `--help`.
@@ -31,7 +29,7 @@ pub mod exit {
 }
 
 /// Runs an asynchronous command on a new runtime.
-pub fn blocking(future: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Result<ExitCode> {
+pub fn blocking<T>(future: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(haptic_util::cgroup::threads())
         .enable_all()

@@ -19,10 +19,11 @@ use clap::Args;
 use haptic_config::{Candidate, ConfigCheckBudget, ConfigObjects};
 use haptic_haproxy::{
     config_check::{ConfigCheckLimits, ConfigChecker, Starter},
-    version::{HaproxyBinary, Search},
+    version::{DYNAMIC_BACKENDS, HaproxyBinary, Search},
 };
 use haptic_http_sources::HttpSources;
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, traits::Now};
+pub use haptic_pipeline::failed_call::CapturedCase;
 use haptic_pipeline::{
     config_check::{Cancellation, ConfigCheck, ConfigCheckers},
     content_review::ContentReview,
@@ -351,6 +352,35 @@ pub fn checker(binary: &Path) -> anyhow::Result<ConfigChecker> {
         program,
         arguments: vec!["check-jail".to_owned()],
     }))
+}
+
+/// Renders the manifests, and returns the last call of a plugin that failed in that render.
+pub fn failed_call(manifests: &Manifests, plugin: &str) -> anyhow::Result<Result<Option<CapturedCase>, Vec<Finding>>> {
+    let loaded = match manifests.load()? {
+        Ok(loaded) => loaded,
+        Err(findings) => return Ok(Err(findings)),
+    };
+    let mut prepared = match loaded.prepare(&plugin_loader()?) {
+        Ok(prepared) => prepared,
+        Err(findings) => return Ok(Err(findings)),
+    };
+
+    let haproxy = HaproxyChoice::any()
+        .find()
+        .map_or(DYNAMIC_BACKENDS, |binary| binary.minor);
+    let mut memo = prepared.fetch_urls(haproxy, None);
+    let snapshot = prepared.store.snapshot();
+    let output = prepared
+        .pipeline()
+        .execute(&snapshot, haproxy, Exclusions::default(), &mut memo, now());
+
+    let found = prepared.plugins.plugins().find(|loaded| **loaded.name() == *plugin);
+    let found = found.with_context(|| format!("the configuration has no plugin `{plugin}`; name it with --plugin"))?;
+    Ok(match (found.last_failure().get(), output) {
+        (Some(call), _) => Ok(Some(CapturedCase::masked(&call, Some(&snapshot)))),
+        (None, Ok(_)) => Ok(None),
+        (None, Err(error)) => Err(loaded.complete_findings(&prepared, error.findings)),
+    })
 }
 
 pub fn plugin_loader() -> anyhow::Result<PluginLoader> {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use haptic_model::traits::Contract;
-use haptic_plugin_host::{HostError, Limits, LoadError, PluginHost, RUNTIME, request::StartError};
+use haptic_plugin_host::{HostError, Limits, LoadError, RUNTIME, request::StartError};
 use serde::Serialize;
 use thiserror::Error;
 
@@ -220,7 +220,7 @@ fn compile(
 ) -> Result<BenchRow, BenchError> {
     let mut times = Vec::new();
     for run in 1..=runs {
-        let host = PluginHost::new((run == 1).then(|| options.scratch.clone()))?;
+        let host = probe.project.create_host((run == 1).then(|| options.scratch.clone()))?;
         let time = probe
             .load_in(&host, base.config)
             .map_err(|error| BenchError::Load(Arc::new(error)))?
@@ -238,7 +238,7 @@ fn load(
 ) -> Result<BenchRow, BenchError> {
     let mut times = Vec::new();
     for _ in 0..COMPILE_RUNS * MIN_RUNS {
-        let host = PluginHost::new(Some(options.scratch.clone()))?;
+        let host = probe.project.create_host(Some(options.scratch.clone()))?;
         let plugin = probe
             .load_in(&host, base.config)
             .map_err(|error| BenchError::Load(Arc::new(error)))?;

@@ -332,7 +332,7 @@ fn parse_document(path: &Path, text: &str) -> Result<CaseDocument, CaseError> {
 }
 
 /// Reads UTF-8, or UTF-16 with a byte order mark.
-pub(crate) fn read_file(path: &Path) -> io::Result<String> {
+pub fn read_file(path: &Path) -> io::Result<String> {
     let bytes = fs::read(path)?;
     match encoding_rs::UTF_8.decode(&bytes) {
         (text, _, false) => Ok(text.into_owned()),

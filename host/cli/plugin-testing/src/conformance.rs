@@ -5,6 +5,7 @@
 
 mod answers;
 mod config;
+mod description;
 mod filters;
 mod inputs;
 mod limits;
@@ -98,6 +99,12 @@ pub const CONFORMANCE_CHECKS: &[ConformanceCheck] = &[
         "Every exported contract has a test case.",
         Applicability::Plugin,
         module::cases,
+    ),
+    ConformanceCheck::new(
+        "description",
+        "The module's description is valid, and its schemas accept what the plugin accepts in the cases.",
+        Applicability::Plugin,
+        description::agrees_with_cases,
     ),
     ConformanceCheck::new(
         "config-unknown-field",
@@ -468,9 +475,10 @@ impl CheckFixture {
 /// Describes how a call on malformed input broke. Returns `None` for a report or an error that the plugin returned
 /// itself.
 fn problem(result: &ProbeResult) -> Option<String> {
-    match &result.report.failure.as_ref()?.kind {
+    let failure = result.report.failure.as_ref()?;
+    match &failure.kind {
         PluginFailureKind::Reported { .. } => None,
-        kind => Some(kind.to_string()),
+        kind => Some(format!("{kind}{}", failure.backtrace)),
     }
 }
 

@@ -26,9 +26,9 @@ mod run;
 mod sample;
 
 pub use bench::{BenchError, BenchOptions, BenchResults, BenchRow, bench};
-pub use case::{Case, CaseError, FindOwner, RenderedManifests, UnreadableCase};
+pub use case::{Case, CaseError, FindOwner, RenderedManifests, UnreadableCase, read_file};
 pub use conformance::{CONFORMANCE_CHECKS, ConformanceCheck};
 pub use output::{OutputError, junit, text};
 pub use project::{Project, ProjectError};
-pub use report::{CaseCost, ModuleFacts, PluginTestResult, Status, TestGroup, TestReport, TestSummary};
+pub use report::{CaseCost, CheckInput, ModuleFacts, PluginTestResult, Status, TestGroup, TestReport, TestSummary};
 pub use run::{RunError, TestRunOptions, Thoroughness, run};

@@ -8,6 +8,7 @@ use std::{
 
 use haptic_api::{PartialBody, PluginGrants, PluginLimits, PluginRequest, RouteListVersion};
 use haptic_plugin_host::{Limits, Purity, request::DataFiles};
+use haptic_plugin_metadata::{RuleDescription, call_limits};
 use haptic_request_api::Grants;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -28,6 +29,23 @@ pub struct Manifest {
     pub name: String,
     /// The source language, which selects the build toolchain.
     pub language: Language,
+    /// One sentence about what the plugin does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// An SPDX expression.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub license: Option<String>,
+    /// The URL of the source code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// The rules that a validator reports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<RuleDescription>,
+    /// The version of the view of haproxy.cfg that the rendered-output validator reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config_view: Option<ConfigViewVersion>,
     /// Path of the component, relative to the project. Defaults to `dist/NAME.wasm`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub module: Option<PathBuf>,
@@ -56,6 +74,16 @@ pub enum Language {
     Python,
     JavaScript,
     Go,
+    /// A set of rules, which needs no compiler.
+    Cel,
+    /// A component that another tool builds.
+    Other,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ConfigViewVersion {
+    V1,
 }
 
 /// The `limits` of an HAProxyPlugin. Unset fields have the same defaults as in the CRD.
@@ -139,7 +167,7 @@ impl Manifest {
     /// Reads the `plugin.yaml` in a directory. Returns `None` if there is none.
     pub fn read(dir: &Path) -> Result<Option<Self>, ManifestError> {
         let path = dir.join(MANIFEST);
-        let text = match crate::case::read_file(&path) {
+        let text = match crate::read_file(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(source) => return Err(ManifestError::Read { path, source }),
@@ -222,12 +250,16 @@ pub fn check_name(name: &str) -> Result<(), InvalidName> {
 impl ManifestLimits {
     /// Returns the limits per call, with the controller's defaults applied.
     pub fn limits(self) -> Limits {
-        let default = PluginLimits::default();
-        Limits {
-            timeout: self.timeout.unwrap_or(default.timeout).get(),
-            memory_bytes: self.memory.unwrap_or(default.memory).get(),
-            output_bytes: self.output_bytes.unwrap_or(default.output_bytes).get(),
-            ..Limits::default()
+        call_limits(self.into())
+    }
+}
+
+impl From<ManifestLimits> for PluginLimits {
+    fn from(limits: ManifestLimits) -> Self {
+        Self {
+            timeout: limits.timeout,
+            memory: limits.memory,
+            output_bytes: limits.output_bytes,
         }
     }
 }
@@ -244,6 +276,27 @@ impl ManifestRequest {
                 ..ManifestGrants::default()
             },
             ..Self::default()
+        }
+    }
+
+    pub fn from_spec(request: PluginRequest) -> Self {
+        let grants = request.grants;
+        Self {
+            timeout: Some(request.timeout),
+            body_bytes: request.body_bytes,
+            partial_body: request.partial_body,
+            grants: ManifestGrants {
+                clock: grants.clock,
+                random: grants.random,
+                secrets: grants.secrets,
+                urls: grants.urls,
+                responses: grants.responses,
+                state: grants.state,
+                target: grants.target,
+                counters: grants.counters,
+                log_fields: grants.log_fields,
+            },
+            data: DataFiles::default(),
         }
     }
 

@@ -216,6 +216,7 @@ mod tests {
             input_bytes: 77,
         };
         TestReport {
+            failed_input: None,
             has_file_errors: false,
             plugin: "maps".to_owned(),
             haptic: "0.1.0",

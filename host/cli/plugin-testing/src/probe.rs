@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::{
-    Project,
+    CheckInput, Project,
     retry::{self, TimedResult},
 };
 
@@ -35,6 +35,8 @@ pub(crate) struct PluginUnderTest<'p> {
     host: PluginHost,
     cache_dir: Option<PathBuf>,
     loaded: Mutex<BTreeMap<String, LoadResult>>,
+    /// The case of the last request on which the handler was stopped.
+    pub(crate) failed_request: Mutex<Option<Value>>,
 }
 
 /// A loaded plugin and its config.
@@ -49,7 +51,7 @@ pub(crate) type LoadResult = Result<Arc<LoadedPlugin>, Arc<LoadError>>;
 
 impl<'p> PluginUnderTest<'p> {
     pub(crate) fn new(project: &'p Project, bytes: Vec<u8>, cache_dir: Option<PathBuf>) -> Result<Self, HostError> {
-        let host = PluginHost::new(cache_dir.clone())?;
+        let host = project.create_host(cache_dir.clone())?;
         let mut probe = Self {
             project,
             bytes,
@@ -57,6 +59,7 @@ impl<'p> PluginUnderTest<'p> {
             host,
             cache_dir,
             loaded: Mutex::default(),
+            failed_request: Mutex::default(),
         };
         // Load first: the map keeps the compiled module alive, so the inspection does not compile it again.
         let _ = probe.load(&project.config);
@@ -86,7 +89,10 @@ impl<'p> PluginUnderTest<'p> {
 
     /// Loads the plugin with `config` in a new host.
     pub(crate) fn load_in_new_host(&self, config: &Value) -> Result<Arc<LoadedPlugin>, String> {
-        let host = PluginHost::new(self.cache_dir.clone()).map_err(|error| error.to_string())?;
+        let host = self
+            .project
+            .create_host(self.cache_dir.clone())
+            .map_err(|error| error.to_string())?;
         self.load_in(&host, config).map_err(|error| error.to_string())
     }
 
@@ -99,7 +105,10 @@ impl<'p> PluginUnderTest<'p> {
         };
         let load = || host.load(&self.project.name, &self.bytes, None, &settings);
         let timed_out = |loaded: &Result<_, LoadError>| match loaded {
-            Err(error) => matches!(error.reason, LoadErrorReason::Start(PluginFailureKind::Timeout { .. })),
+            Err(error) => matches!(
+                error.reason,
+                LoadErrorReason::Start(PluginFailureKind::Timeout { .. }, _)
+            ),
             Ok(_) => false,
         };
         let mut loaded = load();
@@ -117,6 +126,13 @@ impl<'p> PluginUnderTest<'p> {
         self.inspection
             .as_ref()
             .map_or_default(|inspection| inspection.contracts.clone())
+    }
+
+    /// Returns the input of the last call that failed, and forgets it.
+    pub(crate) fn take_failed_input(&self) -> Option<CheckInput> {
+        let call = self.host.last_failure(&self.project.name.as_str().into()).take();
+        let request = self.failed_request.lock().take();
+        call.map(CheckInput::Call).or(request.map(CheckInput::Request))
     }
 
     pub(crate) fn limits(&self) -> Limits {

@@ -1,15 +1,19 @@
 //! A plugin project: manifest, component and cases.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use haptic_api::RouteListVersion;
-use haptic_plugin_host::{Limits, Purity};
-use serde_json::Value;
+use haptic_plugin_host::{EmbeddedModule, HostError, Limits, PluginHost, Purity};
+use haptic_plugin_metadata::{Metadata, call_limits};
+use serde_json::{Map, Value};
 use thiserror::Error;
 
 use crate::{
     case::{self, Case, CaseError, RenderedManifests, UnreadableCase},
-    manifest::{Language, MANIFEST, Manifest, ManifestError, ManifestLimits, ManifestRequest},
+    manifest::{Language, MANIFEST, Manifest, ManifestError, ManifestRequest},
 };
 
 /// A plugin project read from disk.
@@ -31,6 +35,8 @@ pub struct Project {
     pub cases: Vec<Case>,
     /// Sorted by name. A test run reports each as a failure.
     pub unreadable_cases: Vec<UnreadableCase>,
+    /// The built-in plugins that the host has. A rule set needs its interpreter.
+    pub built_in: Vec<EmbeddedModule>,
 }
 
 /// An error opening a project.
@@ -58,24 +64,28 @@ impl Project {
     }
 
     /// Opens the project in a directory, using `module` as its component. Without a `plugin.yaml`, the plugin is named
-    /// after the directory and has no config and the default limits.
+    /// after the directory, and has the config and the limits that the module states.
     pub fn open_with_module(dir: &Path, module: &Path) -> Result<Self, ProjectError> {
         Self::read(dir, Some(module))
     }
 
-    /// Creates a project for a bare component, with no cases, no config and the default limits.
+    /// Creates a project for a bare component, with no cases, and with the config and the limits that it states.
     pub fn from_module(module: &Path) -> Self {
+        // A test run reports a module that is missing or has an invalid description.
+        let metadata = Metadata::read(&fs::read(module).unwrap_or_default());
+        let stated = metadata.unwrap_or_default().manifest;
         Self {
             name: file_label(module.file_stem()),
             language: None,
             module: module.to_owned(),
-            config: Value::Null,
-            limits: ManifestLimits::default().limits(),
+            config: config_value(stated.config),
+            limits: call_limits(stated.limits),
             purity: Purity::Wasi,
-            routes: None,
+            routes: stated.routes,
             request: ManifestRequest::without_project(),
             cases: Vec::new(),
             unreadable_cases: Vec::new(),
+            built_in: Vec::new(),
         }
     }
 
@@ -88,6 +98,10 @@ impl Project {
             }
         }
         self.unreadable_cases.sort_by(|a, b| a.name.cmp(&b.name));
+    }
+
+    pub(crate) fn create_host(&self, cache_dir: Option<PathBuf>) -> Result<PluginHost, HostError> {
+        Ok(PluginHost::new(cache_dir)?.with_embedded(self.built_in.clone()))
     }
 
     fn read(dir: &Path, module: Option<&Path>) -> Result<Self, ProjectError> {
@@ -103,13 +117,10 @@ impl Project {
                 name: manifest.name,
                 request: manifest.request.unwrap_or_default(),
                 language: Some(manifest.language),
-                config: if manifest.config.is_empty() {
-                    Value::Null
-                } else {
-                    Value::Object(manifest.config)
-                },
+                config: config_value(manifest.config),
                 cases: Vec::new(),
                 unreadable_cases: Vec::new(),
+                built_in: Vec::new(),
             },
             (None, Some(module)) => {
                 let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
@@ -123,6 +134,10 @@ impl Project {
         (project.cases, project.unreadable_cases) = case::read_all(&dir.join("cases"))?;
         Ok(project)
     }
+}
+
+fn config_value(config: Map<String, Value>) -> Value {
+    if config.is_empty() { Value::Null } else { config.into() }
 }
 
 fn file_label(file: Option<&std::ffi::OsStr>) -> String {

@@ -1,12 +1,12 @@
 //! The results of a test run.
 
-use std::time::Duration;
+use std::{fmt, sync::Arc, time::Duration};
 
-use haptic_plugin_host::Inspection;
+use haptic_plugin_host::{FailedCall, Inspection};
 use serde::Serialize;
 
 /// The results of a test run, in presentation order.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TestReport {
     pub plugin: String,
@@ -22,6 +22,17 @@ pub struct TestReport {
     /// Whether a case failed because its file could not be read or written.
     #[serde(skip)]
     pub has_file_errors: bool,
+    /// The input on which the plugin was last stopped in a check that failed.
+    #[serde(skip)]
+    pub failed_input: Option<CheckInput>,
+}
+
+/// An input that a conformance check has generated.
+#[derive(Clone)]
+pub enum CheckInput {
+    Call(Arc<FailedCall>),
+    /// The `case.json` of a request.
+    Request(serde_json::Value),
 }
 
 /// Metadata of the component.
@@ -104,6 +115,14 @@ impl TestReport {
     /// Returns whether no case or check failed.
     pub fn passed(&self) -> bool {
         self.summary.failed == 0
+    }
+}
+
+// === impl CheckInput ===
+
+impl fmt::Debug for CheckInput {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CheckInput").finish_non_exhaustive()
     }
 }
 

@@ -81,6 +81,30 @@ pub struct HeaderLine {
 // === impl RequestText ===
 
 impl RequestText {
+    /// Returns the text of a request. A case is JSON, so bytes that are not UTF-8 become U+FFFD.
+    pub(crate) fn from_request(request: &CheckRequest) -> Self {
+        let lines = |headers: &[(String, Vec<u8>)]| {
+            let others = headers.iter().filter(|(name, _)| name != "host");
+            others.map(|(name, value)| HeaderLine::new(name, value)).collect()
+        };
+        Self {
+            method: Some(request.method.clone()),
+            url: format!("{}://{}{}", request.scheme, request.authority, request.target),
+            headers: lines(&request.headers),
+            client: Some(request.client),
+            route: Some(request.route.clone()),
+            body: String::from_utf8_lossy(&request.body).into_owned(),
+            body_complete: Some(request.is_body_complete),
+            claims: request.claims.as_deref().cloned(),
+            response: request.response.as_ref().map(|head| HeadText {
+                status: head.status,
+                headers: lines(&head.headers),
+                context: Some(String::from_utf8_lossy(&head.context).into_owned()),
+            }),
+            ..Self::default()
+        }
+    }
+
     /// Returns the request as a plugin gets it. The URL is not normalized, because HAProxy passes it as it was sent.
     pub fn to_request(&self) -> Result<CheckRequest, String> {
         let invalid = || format!("`{}` is not a URL such as https://shop.example/cart", self.url);

@@ -11,7 +11,7 @@ use crate::{
     case::{Expectations, UnreadableCase},
     conformance::CheckContext,
     probe::{self, PluginUnderTest},
-    report::{ModuleFacts, PluginTestResult, TestGroup, TestOutcome, TestReport, TestSummary},
+    report::{ModuleFacts, PluginTestResult, Status, TestGroup, TestOutcome, TestReport, TestSummary},
 };
 
 /// Options for [`run()`].
@@ -115,6 +115,7 @@ pub fn run(project: &Project, options: &TestRunOptions) -> Result<TestReport, Ru
         };
         results.push(result(TestGroup::Case, &case.name, outcome, elapsed));
     }
+    let mut failed_input = None;
     if !checks.is_empty() {
         let ctx = CheckContext::new(&probe, options.thoroughness, &costs);
         let contracts = probe.contracts();
@@ -123,7 +124,15 @@ pub fn run(project: &Project, options: &TestRunOptions) -> Result<TestReport, Ru
             checks.retain(|check| check.is_listed_for(&contracts));
         }
         for check in checks {
-            let (outcome, elapsed) = probe::time(|| check.run(&ctx));
+            probe.take_failed_input();
+            let (mut outcome, elapsed) = probe::time(|| check.run(&ctx));
+            if let Some(input) = probe.take_failed_input().filter(|_| outcome.status == Status::Failed) {
+                outcome.says += &format!(
+                    "\nsave the input with `haptic plugin capture NAME --check {}`",
+                    check.name
+                );
+                failed_input = Some(input);
+            }
             results.push(result(TestGroup::Check, check.name, outcome, elapsed));
         }
     }
@@ -135,6 +144,7 @@ pub fn run(project: &Project, options: &TestRunOptions) -> Result<TestReport, Ru
         results,
         costs,
         has_file_errors,
+        failed_input,
     })
 }
 

@@ -1,5 +1,6 @@
 //! `haptic plugin build`, which builds the component named in `plugin.yaml`.
 
+mod cel;
 mod go;
 mod javascript;
 mod python;
@@ -7,11 +8,7 @@ mod rust;
 mod tool;
 mod world;
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::ExitCode,
-};
+use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
@@ -22,11 +19,12 @@ use haptic_command::{
     output::{self, OutputOption},
 };
 use haptic_plugin_testing::manifest::{Language, MANIFEST};
-use haptic_util::AtomicFile;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::{module, project::ProjectDirectory, snippet::PluginManifestSnippet, tools_dir};
+use crate::{
+    describe, module, project::ProjectDirectory, report::ModuleReport, snippet::PluginManifestSnippet, tools_dir,
+};
 
 #[derive(Args, Debug)]
 pub struct BuildOptions {
@@ -36,6 +34,9 @@ pub struct BuildOptions {
     /// Build a component that imports only haptic's own interfaces, like `pure: true` in plugin.yaml
     #[arg(long)]
     pure: bool,
+    /// Keep the line numbers of a Rust plugin, for its backtraces; the module is several times larger
+    #[arg(long)]
+    debug: bool,
     #[command(flatten)]
     output: OutputOption,
 }
@@ -69,10 +70,18 @@ enum BuildOutcome {
 
 impl BuildOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let ProjectDirectory { dir, manifest } = ProjectDirectory::open(&self.dir)?;
-        let dir = dir
+        let project = ProjectDirectory::open(&self.dir)?;
+        let manifest = &project.manifest;
+        let dir = project
+            .dir
             .canonicalize()
-            .with_context(|| format!("resolving {}", dir.display()))?;
+            .with_context(|| format!("resolving {}", project.dir.display()))?;
+        let path = dir.join(manifest.module());
+
+        ensure!(
+            !self.debug || manifest.language == Language::Rust,
+            "only Rust writes line numbers into a module; remove --debug"
+        );
         let pure = self.pure || manifest.pure;
         let grants = manifest.request.clone().unwrap_or_default().grants;
         if grants.clock || grants.random {
@@ -86,10 +95,12 @@ impl BuildOptions {
             );
         }
         let outcome = match manifest.language {
-            Language::Rust => rust::build(&dir, pure)?,
+            Language::Rust => rust::build(&dir, pure, self.debug)?,
             Language::Python => python::build(&dir, &tools()?)?,
             Language::Go => go::build(&dir)?,
             Language::JavaScript => javascript::build(&dir, &tools()?, &grants, pure)?,
+            Language::Cel => BuildOutcome::Built(cel::build(&project)?),
+            Language::Other => BuildOutcome::Built(module::read_without_warning(&path)?),
         };
         let BuildOutcome::Built(bytes) = outcome else {
             bail!(NegativeResult::new(format!(
@@ -97,14 +108,15 @@ impl BuildOptions {
                 manifest.name
             )));
         };
-        let inspection = module::inspect("the built module", &bytes)?;
-        if inspection.contracts.is_empty() {
+
+        let bytes = describe::embed(&project, &bytes)?;
+        let report = ModuleReport::new("the built module", &bytes)?;
+        if report.inspection.contracts.is_empty() {
             bail!(NegativeResult::new(
                 "the built component exports no haptic:plugin contract; export at least one"
             ));
         }
-        let path = dir.join(manifest.module());
-        write(&path, &bytes)?;
+        module::write(&path, &bytes)?;
         let path = path
             .canonicalize()
             .with_context(|| format!("resolving {}", path.display()))?;
@@ -116,8 +128,8 @@ impl BuildOptions {
             ..PluginModule::default()
         };
         let snippet = PluginManifestSnippet {
-            manifest: &manifest,
-            inspection: &inspection,
+            name: &manifest.name,
+            report: &report,
             module,
             cosign_key: None,
         };
@@ -161,14 +173,4 @@ impl ToolchainOptions {
 /// Returns the directory for build tools.
 fn tools() -> anyhow::Result<PathBuf> {
     tools_dir().context("no home directory to install build tools in; set HAPTIC_CACHE to a directory")
-}
-
-/// Writes a file atomically.
-fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
-    let dir = path.parent().expect("the module path is inside the project");
-    fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
-    AtomicFile::new(path)
-        .mode(0o644)
-        .write(bytes)
-        .with_context(|| format!("writing {}", path.display()))
 }

@@ -1,71 +1,68 @@
-//! `haptic plugin inspect`, which describes a component without running it.
+//! `haptic plugin inspect`, which describes a module or compares two.
 
-use std::{fmt::Write as _, path::PathBuf, process::ExitCode};
+use std::process::ExitCode;
 
 use clap::Args;
 use haptic_command::{exit, output::OutputOption};
-use haptic_plugin_host::Inspection;
+use serde_json::json;
+use similar::{ChangeTag, TextDiff};
 
-use crate::{module, project::ProjectDirectory};
+use crate::{
+    login,
+    report::ModuleReport,
+    source::{Module, Verification},
+};
 
 #[derive(Args, Debug)]
+#[command(after_help = login::HELP)]
 pub struct InspectOptions {
-    /// Project directory or component file
-    #[arg(default_value = ".", value_name = "DIR|FILE")]
-    plugin: PathBuf,
+    /// Project directory, component file (.wasm), name of a built-in plugin, or OCI reference
+    #[arg(default_value = ".")]
+    plugin: String,
+    /// A newer version, in any of those forms; print only what differs
+    #[arg(conflicts_with_all = ["sha256", "cosign_key"])]
+    newer: Option<String>,
+    #[command(flatten)]
+    verification: Verification,
     #[command(flatten)]
     output: OutputOption,
 }
 
-// === impl InspectOptions ===
-
 impl InspectOptions {
-    pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { plugin, output } = self;
-        let path = if plugin.is_dir() {
-            ProjectDirectory::open(&plugin)?.module()
+    pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
+        let mut report = self.describe(&self.plugin).await?;
+        if let Some(newer) = &self.newer {
+            let older = std::mem::replace(&mut report, self.describe(newer).await?);
+            let result = json!({ "older": older, "newer": report });
+            self.output
+                .print(&result, || differences(&older.text(), &report.text()))?;
         } else {
-            plugin
-        };
-        let inspection = module::inspect(&path.display().to_string(), &module::read(&path)?)?;
-        output.print(&inspection, || text(&inspection))?;
-        let loads = inspection.refused_imports.is_empty() && inspection.generation.is_some();
-        Ok(if loads {
+            self.output.print(&report, || report.text())?;
+        }
+
+        Ok(if report.loads() {
             ExitCode::SUCCESS
         } else {
             ExitCode::from(exit::NEGATIVE_RESULT)
         })
     }
+
+    async fn describe(&self, plugin: &str) -> anyhow::Result<ModuleReport> {
+        let module = Module::open(plugin, &self.verification).await?;
+        ModuleReport::new(plugin, &module.bytes)
+    }
 }
 
-fn text(inspection: &Inspection) -> String {
-    let mut text = format!(
-        "size        {} bytes\nsha256      {}\n",
-        inspection.size, inspection.sha256
-    );
-    let generation = inspection
-        .generation
-        .as_deref()
-        .unwrap_or("none: it exports no haptic:plugin contract");
-    let _ = writeln!(text, "generation  {generation}");
-    let contracts: Vec<String> = inspection.contracts.iter().map(ToString::to_string).collect();
-    let _ = writeln!(text, "contracts   {}", contracts.join(", "));
-    let purity = if inspection.pure {
-        "yes: it imports only haptic:plugin/*"
-    } else {
-        "no: it imports WASI"
-    };
-    let _ = writeln!(text, "pure        {purity}");
-    for (title, names) in [
-        ("imports", &inspection.imports),
-        ("refused", &inspection.refused_imports),
-    ] {
-        for name in names {
-            let _ = writeln!(text, "{title:<11} {name}");
+fn differences(older: &str, newer: &str) -> String {
+    let mut text = String::new();
+    for change in TextDiff::from_lines(older, newer).iter_all_changes() {
+        if change.tag() != ChangeTag::Equal {
+            text += &format!("{} {}", change.tag(), change.value());
         }
     }
-    for name in &inspection.functions {
-        let _ = writeln!(text, "function    {name}");
+
+    if text.is_empty() {
+        return "the modules are identical\n".to_owned();
     }
     text
 }

@@ -2,13 +2,17 @@
 
 mod bench;
 mod build;
+mod capture;
+mod describe;
 mod inspect;
+mod list;
 mod login;
 mod module;
 mod new;
 mod project;
 mod pull;
 mod push;
+mod report;
 mod run;
 mod serve;
 mod snippet;
@@ -26,12 +30,16 @@ pub enum PluginCommand {
     New(new::NewOptions),
     /// Build a project's component and print its HAProxyPlugin manifest
     Build(build::BuildOptions),
-    /// Show a component's contracts, imports, generation and digest
+    /// List the built-in plugins
+    List(list::ListOptions),
+    /// Show a plugin's description, config, limits, grants and digest, or compare two versions
     Inspect(inspect::InspectOptions),
     /// Try a plugin on files or on a request, or call one of its filters, without writing a test case
     Run(Box<run::RunOptions>),
     /// Run a plugin's test cases and the conformance checks
     Test(test::TestOptions),
+    /// Save the input of a plugin's last failure as a test case
+    Capture(capture::CaptureOptions),
     /// Measure a plugin's compile time, call latency and memory use
     Bench(bench::BenchArguments),
     /// Push a component or a data file to an OCI registry and print its manifest
@@ -51,7 +59,9 @@ impl PluginCommand {
         match self {
             Self::New(options) => options.run(),
             Self::Build(options) => options.run(),
-            Self::Inspect(options) => options.run(),
+            Self::List(options) => options.run(),
+            Self::Inspect(options) => haptic_command::blocking(options.run()),
+            Self::Capture(options) => options.run(),
             Self::Run(options) => haptic_command::blocking(options.run()),
             Self::Test(options) => options.run(),
             Self::Bench(options) => options.run(),

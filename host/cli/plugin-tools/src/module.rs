@@ -3,8 +3,10 @@
 use std::{fs, io, path::Path};
 
 use anyhow::{Context as _, bail};
-use haptic_command::{failure::NegativeResult, logging, output, plugin_host};
-use haptic_plugin_host::{Inspection, PluginHost};
+use haptic_command::{failure::NegativeResult, logging, output};
+use haptic_plugin_host::PluginHost;
+use haptic_plugin_metadata::Metadata;
+use haptic_util::AtomicFile;
 
 use crate::{project::ProjectDirectory, staleness};
 
@@ -51,12 +53,20 @@ pub(crate) fn warn_if_stale(path: &Path) {
     }
 }
 
-/// Describes a component. `label` names it in the error if it is not one.
-pub(crate) fn inspect(label: &str, bytes: &[u8]) -> anyhow::Result<Inspection> {
-    let host = plugin_host::create()?;
-    announce_compilation(&host, bytes);
-    host.inspect(bytes)
-        .map_err(|reason| NegativeResult::new(format!("{label} is not a plugin: {reason}")).into())
+/// Reads what a module says about itself. `label` names it in the error.
+pub(crate) fn metadata(label: &str, bytes: &[u8]) -> anyhow::Result<Metadata> {
+    Metadata::read(bytes)
+        .map_err(|error| NegativeResult::new(format!("{label}: {error}; report this to its author")).into())
+}
+
+/// Replaces a project's module atomically.
+pub(crate) fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    let dir = path.parent().expect("the module path is inside the project");
+    fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
+    AtomicFile::new(path)
+        .mode(0o644)
+        .write(bytes)
+        .with_context(|| format!("writing {}", path.display()))
 }
 
 /// Reports the usual duration if the host is about to compile a large module.

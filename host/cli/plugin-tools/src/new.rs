@@ -39,6 +39,8 @@ pub(crate) enum NewLanguage {
     #[value(name = "javascript")]
     JavaScript,
     Go,
+    /// Rules for haproxy.cfg or routes, which need no compiler and no --contract
+    Cel,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -57,7 +59,7 @@ pub(crate) enum NewContract {
 }
 
 /// Package names that cargo rejects, or that would shadow a dependency of the plugin.
-const RESERVED_RUST_NAMES: [&str; 61] = [
+const RESERVED_RUST_NAMES: [&str; 62] = [
     "abstract",
     "alloc",
     "as",
@@ -100,6 +102,7 @@ const RESERVED_RUST_NAMES: [&str; 61] = [
     "pub",
     "ref",
     "return",
+    "schemars",
     "self",
     "serde",
     "serde-json",
@@ -138,6 +141,10 @@ impl NewOptions {
                 || !(RESERVED_RUST_NAMES.contains(&name.as_str()) || name == "haptic-plugin-sdk" || name == "yield"),
             "`{name}` is reserved by Rust or cargo and cannot be a crate name; choose another name, e.g. \
              `{name}-check`"
+        );
+        ensure!(
+            language != NewLanguage::Cel || !matches!(contract, NewContract::Filters | NewContract::Request),
+            "rules in CEL validate haproxy.cfg and routes; remove --contract"
         );
         let dir = dir.unwrap_or_else(|| PathBuf::from(&name));
         ensure_empty(&dir)?;

@@ -14,8 +14,9 @@ use haptic_util::AtomicFile;
 use serde_json::json;
 
 use crate::{
-    login, module,
-    snippet::{PluginManifestSnippet, builtin_manifest, manifest_from_annotations},
+    login,
+    report::ModuleReport,
+    snippet::PluginManifestSnippet,
     source::{Module, ModuleOrigin, Verification},
 };
 
@@ -45,12 +46,10 @@ impl PullOptions {
         } = self;
         let Module { name, bytes, origin } = Module::open(&plugin, &verification).await?;
         let path = out.unwrap_or_else(|| format!("{name}.wasm").into());
-        let (module, cosign_key, annotations) = match origin {
-            ModuleOrigin::Image {
-                image,
-                cosign_key,
-                annotations,
-            } => {
+        let mut report = ModuleReport::new(&plugin, &bytes)?;
+        origin.complete(&mut report.metadata)?;
+        let (module, cosign_key) = match origin {
+            ModuleOrigin::Image { image, cosign_key, .. } => {
                 let oci = OciModule {
                     image: image.to_string(),
                     pull_secret: None,
@@ -61,7 +60,6 @@ impl PullOptions {
                         ..PluginModule::default()
                     },
                     cosign_key,
-                    Some(annotations),
                 )
             }
             ModuleOrigin::BuiltIn => {
@@ -75,15 +73,13 @@ impl PullOptions {
                         ..PluginModule::default()
                     },
                     None,
-                    None,
                 )
             }
             ModuleOrigin::Project(_) | ModuleOrigin::File => {
                 bail!("{plugin} is already on this machine; specify an OCI reference or a built-in plugin")
             }
         };
-        let inspection = module::inspect(&plugin, &bytes)?;
-        if inspection.contracts.is_empty() {
+        if report.inspection.contracts.is_empty() {
             bail!(NegativeResult::new(format!(
                 "{plugin} exports no haptic:plugin contract; check the reference"
             )));
@@ -109,18 +105,14 @@ impl PullOptions {
         // A repository name may contain `.` and `_`, which a plugin name may not.
         let name = Some(name.replace(['.', '_'], "-")).filter(|name| check_name(name).is_ok());
         let name = name.unwrap_or_else(|| "plugin".to_owned());
-        let manifest = match annotations {
-            Some(annotations) => manifest_from_annotations(name, &annotations)?,
-            None => builtin_manifest(name)?,
-        };
-        let heading = manifest.request.as_ref().map_or(
+        let heading = report.metadata.manifest.request.as_ref().map_or(
             "",
             |_| "# The grants are those that the publisher asks for. Review them.\n",
         );
         let result = json!({ "path": path.display().to_string(), "signatureVerified": cosign_key.is_some() });
         PluginManifestSnippet {
-            manifest: &manifest,
-            inspection: &inspection,
+            name: &name,
+            report: &report,
             module,
             cosign_key,
         }

@@ -1,6 +1,7 @@
 //! `haptic plugin push`, which uploads a component or a data file to an OCI registry.
 
 use std::{
+    collections::BTreeMap,
     env, fs,
     io::{self, Read as _},
     path::{Path, PathBuf},
@@ -17,14 +18,11 @@ use haptic_command::{
 use haptic_plugin_fetch::{
     ComponentNames, Credentials, FetchError, ImageReference, Limits, Transport, push, push_data,
 };
-use haptic_plugin_testing::manifest::{MANIFEST, Manifest, check_name};
+use haptic_plugin_metadata::Metadata;
+use haptic_plugin_testing::manifest::{MANIFEST, check_name};
 use serde_json::json;
 
-use crate::{
-    login, module,
-    project::ProjectDirectory,
-    snippet::{PluginManifestSnippet, default_manifest, manifest_annotations},
-};
+use crate::{describe, login, module, project::ProjectDirectory, report::ModuleReport, snippet::PluginManifestSnippet};
 
 /// The environment variable with the password for `--username`.
 const PASSWORD: &str = "HAPTIC_REGISTRY_PASSWORD";
@@ -50,6 +48,13 @@ pub struct PushOptions {
     output: OutputOption,
 }
 
+/// The module to push.
+struct Component {
+    name: String,
+    path: PathBuf,
+    bytes: Vec<u8>,
+}
+
 // === impl PushOptions ===
 
 impl PushOptions {
@@ -57,15 +62,15 @@ impl PushOptions {
         if self.data {
             return self.push_data_file().await;
         }
-        let (path, manifest) = component(&self.plugin)?;
-        let bytes = module::read(&path)?;
+        let Component { name, path, bytes } = Component::read(&self.plugin)?;
         let path = path.display().to_string();
         if !bytes.starts_with(b"\0asm") {
             bail!(NegativeResult::new(format!(
                 "{path} is not a plugin; to push it as a data file, add --data"
             )));
         }
-        let inspection = module::inspect(&path, &bytes)?;
+        let report = ModuleReport::new(&path, &bytes)?;
+        let inspection = &report.inspection;
         if inspection.contracts.is_empty() || !inspection.refused_imports.is_empty() {
             bail!(NegativeResult::new(format!(
                 "{path} would fail to load; run `haptic plugin inspect {path}` for details"
@@ -77,7 +82,7 @@ impl PushOptions {
         let names = ComponentNames {
             exports,
             imports,
-            annotations: manifest_annotations(&manifest),
+            annotations: annotations(&name, &report.metadata),
         };
         let transport = Transport::new(Limits::default())?;
         output::print_error(&format!("pushing {path} ({} bytes) to {}", bytes.len(), self.image));
@@ -90,7 +95,7 @@ impl PushOptions {
              contents of cosign.pub\n"
         );
         let oci = OciModule {
-            image: self.image.to_string(),
+            image: image.clone(),
             pull_secret: None,
         };
         let module = PluginModule {
@@ -98,8 +103,8 @@ impl PushOptions {
             ..PluginModule::default()
         };
         let snippet = PluginManifestSnippet {
-            manifest: &manifest,
-            inspection: &inspection,
+            name: &name,
+            report: &report,
             module,
             cosign_key: None,
         };
@@ -162,18 +167,58 @@ impl PushOptions {
     }
 }
 
-/// Returns the component's path and its manifest, which is synthesized for a bare component file.
-fn component(plugin: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
-    if plugin.is_dir() {
-        let project = ProjectDirectory::open(plugin)?;
-        return Ok((project.module(), project.manifest));
+/// Returns the standard annotations, which registries display.
+fn annotations(name: &str, metadata: &Metadata) -> BTreeMap<String, String> {
+    let fields = [
+        ("title", Some(name)),
+        ("description", metadata.description.as_deref()),
+        ("version", metadata.version.as_deref()),
+        ("licenses", metadata.license.as_deref()),
+        ("source", metadata.source.as_deref()),
+    ];
+    fields
+        .into_iter()
+        .filter_map(|(field, text)| Some((format!("org.opencontainers.image.{field}"), text?.to_owned())))
+        .collect()
+}
+
+// === impl Component ===
+
+impl Component {
+    /// Reads a component file, or a project's module with its current description.
+    fn read(plugin: &Path) -> anyhow::Result<Self> {
+        if plugin.is_dir() {
+            return Self::read_project(&ProjectDirectory::open(plugin)?);
+        }
+
+        let name = plugin.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        check_name(&name).with_context(|| {
+            format!(
+                "the file name `{name}` is not a valid plugin name; push the project directory with its {MANIFEST} \
+                 instead, or add --data if it is a data file"
+            )
+        })?;
+        Ok(Self {
+            name,
+            path: plugin.to_owned(),
+            bytes: module::read(plugin)?,
+        })
     }
-    let name = plugin.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-    check_name(&name).with_context(|| {
-        format!(
-            "the file name `{name}` is not a valid plugin name; push the project directory with its {MANIFEST} \
-             instead, or add --data if it is a data file"
-        )
-    })?;
-    Ok((plugin.to_owned(), default_manifest(name)))
+
+    fn read_project(project: &ProjectDirectory) -> anyhow::Result<Self> {
+        let path = project.module();
+        let built = module::read(&path)?;
+        let bytes = describe::embed(project, &built)?;
+
+        // The file keeps the digest that is published.
+        if bytes != built && built.starts_with(b"\0asm") {
+            module::write(&path, &bytes)?;
+            output::print_error(&format!("updated the description in {}", path.display()));
+        }
+        Ok(Self {
+            name: project.manifest.name.clone(),
+            path,
+            bytes,
+        })
+    }
 }

@@ -9,7 +9,7 @@ mod validator;
 use std::{path::PathBuf, process::ExitCode};
 
 use clap::Args;
-use haptic_api::RouteListVersion;
+use haptic_api::{PluginLimitCeiling, PluginLimits, RouteListVersion};
 use haptic_command::{
     exit,
     failure::NegativeResult,
@@ -20,9 +20,10 @@ use haptic_command::{
 };
 use haptic_model::{
     Finding, FindingCode, Severity,
-    traits::{FailurePolicy, Now, PluginFailure, PluginFailureKind},
+    traits::{Now, PluginFailure, PluginFailureKind},
 };
 use haptic_plugin_host::{PluginSettings, Purity};
+use haptic_plugin_metadata::{Metadata, call_limits, missing_grants};
 use haptic_plugin_testing::{
     manifest::{ManifestLimits, ManifestRequest},
     request::DecisionText,
@@ -33,7 +34,6 @@ use serde_json::{Map, Value, json};
 use crate::{
     login, module,
     serve::{self, ValidatorContract},
-    snippet::builtin_manifest,
     source::{Module, ModuleOrigin, Verification},
 };
 
@@ -79,10 +79,10 @@ pub struct RunOptions {
     call: filter::CallOptions,
     #[command(flatten)]
     http: request::RequestOptions,
-    /// Plugin config as JSON, or @FILE to read it from a file [default: the project's, or {}]
+    /// Plugin config as JSON, or @FILE to read it from a file [default: the project's, or the module's example]
     #[arg(long, value_name = "JSON|@FILE", value_parser = serve::config)]
     config: Option<Map<String, Value>>,
-    /// Limits per call, as in an HAProxyPlugin [default: the project's, or timeout=100ms,memory=64Mi,outputBytes=1Mi]
+    /// Limits per call, as in an HAProxyPlugin [default: the project's or the module's, or timeout=100ms,memory=64Mi,outputBytes=1Mi]
     #[arg(long, value_name = "NAME=VALUE,...", value_parser = serve::limits)]
     limits: Option<ManifestLimits>,
     #[command(flatten)]
@@ -117,19 +117,15 @@ impl RunOptions {
     pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
         logging::start_with_default(LogFormat::Text, LOG_FILTER);
         let Module { name, bytes, origin } = Module::open(&self.plugin, &self.verification).await?;
-        let request = match &origin {
-            ModuleOrigin::Project(manifest) => manifest.request.clone().unwrap_or_default(),
-            ModuleOrigin::BuiltIn => builtin_manifest(name.clone())?
-                .request
-                .unwrap_or_else(ManifestRequest::without_project),
-            _ => ManifestRequest::without_project(),
-        };
+        let mut metadata = module::metadata(&name, &bytes)?;
+        origin.complete(&mut metadata)?;
+
         let routes = match &origin {
             _ if self.routes => Some(RouteListVersion::V1),
             ModuleOrigin::Project(manifest) => manifest.routes,
-            _ => None,
+            _ => metadata.manifest.routes,
         };
-        let settings = self.settings(origin);
+        let settings = self.settings(&origin, &metadata);
         let host = plugin_host::create()?;
         module::announce_compilation(&host, &bytes);
         let plugin = host
@@ -144,6 +140,7 @@ impl RunOptions {
         } = if let Some(filter) = &self.call.filter {
             self.call.run(&plugin, filter)?
         } else if let Some(url) = &self.http.request {
+            let request = granted_request(&origin, &metadata);
             let timeout = self.limits.and_then(|limits| limits.timeout).or(request.timeout);
             // The handler's HTTP calls block on this runtime.
             tokio::task::block_in_place(|| self.http.run(&plugin, url, &ManifestRequest { timeout, ..request }))?
@@ -193,23 +190,45 @@ impl RunOptions {
         })
     }
 
-    /// Returns the project's settings, overridden by the flags.
-    fn settings(&self, origin: ModuleOrigin) -> PluginSettings {
+    /// Returns the settings of the project or else of the module, overridden by the flags.
+    fn settings(&self, origin: &ModuleOrigin, metadata: &Metadata) -> PluginSettings {
         let (purity, limits, config) = match origin {
-            ModuleOrigin::Project(manifest) => (manifest.purity(), manifest.limits, manifest.config),
-            _ => (Purity::Wasi, ManifestLimits::default(), Map::new()),
+            ModuleOrigin::Project(manifest) => (manifest.purity(), manifest.limits.into(), &manifest.config),
+            _ => {
+                let limits = metadata.manifest.limits.at_most(PluginLimitCeiling::default());
+                (Purity::Wasi, limits, &metadata.manifest.config)
+            }
         };
-        let flags = self.limits.unwrap_or_default();
-        let limits = ManifestLimits {
-            timeout: flags.timeout.or(limits.timeout),
-            memory: flags.memory.or(limits.memory),
-            output_bytes: flags.output_bytes.or(limits.output_bytes),
-        };
+
+        let flags = PluginLimits::from(self.limits.unwrap_or_default());
         PluginSettings {
-            config: Value::Object(self.config.clone().unwrap_or(config)),
-            limits: limits.limits(),
-            failure_policy: FailurePolicy::Fail,
+            config: Value::Object(self.config.as_ref().unwrap_or(config).clone()),
+            limits: call_limits(flags.or(limits)),
             purity,
+            ..PluginSettings::default()
+        }
+    }
+}
+
+/// Returns what a request handler gets. Someone else's module gets no grant by stating it.
+fn granted_request(origin: &ModuleOrigin, metadata: &Metadata) -> ManifestRequest {
+    match (origin, &metadata.manifest.request) {
+        (ModuleOrigin::Project(manifest), _) => manifest.request.clone().unwrap_or_default(),
+        (_, None) => ManifestRequest::without_project(),
+        (ModuleOrigin::BuiltIn, Some(needed)) => ManifestRequest::from_spec(needed.clone()),
+        (_, Some(needed)) => {
+            let granted = ManifestRequest {
+                grants: ManifestRequest::without_project().grants,
+                ..ManifestRequest::from_spec(needed.clone())
+            };
+            let missing = missing_grants(needed, &granted.to_spec());
+            if !missing.is_empty() {
+                let missing = missing.join(", ");
+                output::print_error(&format!(
+                    "note: the module needs {missing}, which only --grant and --secret give it"
+                ));
+            }
+            granted
         }
     }
 }
@@ -221,5 +240,5 @@ fn failure_finding(failure: &PluginFailure) -> Finding {
         PluginFailureKind::OutputLimit { .. } => "raise the limit, e.g. with --limits outputBytes=8Mi",
         _ => "fix the plugin, or report this input to its author",
     };
-    Finding::error(FindingCode::PluginFailed, failure.to_string()).hint(hint)
+    Finding::error(FindingCode::PluginFailed, format!("{failure}{}", failure.backtrace)).hint(hint)
 }

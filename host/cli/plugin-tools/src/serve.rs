@@ -115,19 +115,24 @@ impl ServeOptions {
             .context("specify a project or a component")?;
         let bytes = module::read(&path)?;
         let manifest = project.map(|project| project.manifest);
-        let from_manifest = manifest
-            .as_ref()
-            .map(|manifest| (manifest.config.clone(), manifest.limits));
-        let (project_config, project_limits) = from_manifest.unwrap_or_default();
+        let stated = module::metadata(&path.display().to_string(), &bytes)?.manifest;
+        let (project_config, own_limits) = match &manifest {
+            Some(manifest) => (manifest.config.clone(), manifest.limits.into()),
+            None => (
+                Map::new(),
+                stated.limits.at_most(haptic_api::PluginLimitCeiling::default()),
+            ),
+        };
         let pure = self.pure
             || manifest
                 .as_ref()
                 .is_some_and(|manifest| manifest.purity() == Purity::Pure);
         let settings = PluginSettings {
             config: Value::Object(self.config.clone().unwrap_or(project_config)),
-            limits: self.limits.unwrap_or(project_limits).limits(),
+            limits: haptic_plugin_metadata::call_limits(self.limits.map_or(own_limits, Into::into)),
             failure_policy: FailurePolicy::Fail,
             purity: if pure { Purity::Pure } else { Purity::Wasi },
+            compile_time: None,
         };
         let name = manifest.map_or_else(|| stem(&path), |manifest| manifest.name);
         let host = plugin_host::with_cache(self.cache.clone())?;

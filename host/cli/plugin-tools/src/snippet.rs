@@ -1,91 +1,21 @@
 //! The HAProxyPlugin manifest that `build`, `push` and `pull` print.
 
-use std::{collections::BTreeMap, fmt::Write as _};
+use std::fmt::Write as _;
 
 use anyhow::Context as _;
-use haptic_api::{HAProxyPlugin, HAProxyPluginSpec, PluginLimits, PluginModule, RouteListVersion};
+use haptic_api::{HAProxyPlugin, HAProxyPluginSpec, PluginModule, PluginRequest, RouteListVersion};
 use haptic_command::output::{self, OutputOption};
 use haptic_model::traits::Contract;
-use haptic_plugin_host::Inspection;
-use haptic_plugin_testing::manifest::{Language, Manifest, ManifestLimits, ManifestRequest};
 use serde_json::{Value, json};
+
+use crate::report::ModuleReport;
 
 /// A component and the source from which the controller loads it.
 pub(crate) struct PluginManifestSnippet<'a> {
-    pub(crate) manifest: &'a Manifest,
-    pub(crate) inspection: &'a Inspection,
+    pub(crate) name: &'a str,
+    pub(crate) report: &'a ModuleReport,
     pub(crate) module: PluginModule,
     pub(crate) cosign_key: Option<String>,
-}
-
-/// The annotation of an image with the parts of `plugin.yaml` that a request handler or a validator of routes needs.
-const NEEDS: &str = "rs.haptic.plugin.needs";
-
-/// Returns the annotations for the image of a project.
-pub(crate) fn manifest_annotations(manifest: &Manifest) -> BTreeMap<String, String> {
-    let Manifest {
-        request,
-        limits,
-        routes,
-        ..
-    } = manifest;
-    if request.is_none() && routes.is_none() {
-        return BTreeMap::new();
-    }
-    let mut needs = json!({ "request": request, "limits": limits });
-    if routes.is_some() {
-        needs["routes"] = json!(routes);
-    }
-    BTreeMap::from([(NEEDS.to_owned(), needs.to_string())])
-}
-
-/// Returns the manifest for a pulled image.
-pub(crate) fn manifest_from_annotations(
-    name: String,
-    annotations: &BTreeMap<String, String>,
-) -> anyhow::Result<Manifest> {
-    let Some(text) = annotations.get(NEEDS) else {
-        return Ok(default_manifest(name));
-    };
-    let read = || {
-        let mut needs: serde_json::Map<String, Value> = serde_json::from_str(text)?;
-        let mut take = |name| needs.remove(name).unwrap_or_default();
-        let request = serde_json::from_value(take("request"))?;
-        let limits = serde_json::from_value(take("limits"))?;
-        let routes = serde_json::from_value(take("routes"))?;
-        serde_json::Result::Ok(Manifest {
-            limits,
-            routes,
-            request,
-            ..default_manifest(name)
-        })
-    };
-    read().with_context(|| format!("reading the image's annotation {NEEDS}, which a newer haptic may have written"))
-}
-
-/// Returns the manifest for a built-in plugin. That of a request handler has its grants.
-pub(crate) fn builtin_manifest(name: String) -> anyhow::Result<Manifest> {
-    let text = match name.as_str() {
-        "ban" => include_str!("../../../../plugins/handlers/ban/plugin.yaml"),
-        "country" => include_str!("../../../../plugins/handlers/country/plugin.yaml"),
-        "webhook-signature" => include_str!("../../../../plugins/handlers/webhook-signature/plugin.yaml"),
-        _ => return Ok(default_manifest(name)),
-    };
-    serde_norway::from_str(text).with_context(|| format!("reading the manifest of the built-in plugin {name}"))
-}
-
-/// Returns the manifest for a component that has no project.
-pub(crate) fn default_manifest(name: String) -> Manifest {
-    Manifest {
-        name,
-        language: Language::Rust,
-        module: None,
-        config: serde_json::Map::new(),
-        limits: ManifestLimits::default(),
-        pure: false,
-        routes: None,
-        request: None,
-    }
 }
 
 // === impl PluginManifestSnippet ===
@@ -94,10 +24,10 @@ impl PluginManifestSnippet<'_> {
     /// Prints the HAProxyPlugin as YAML below `heading`, or as JSON together with the fields of `result`.
     pub(crate) fn print(self, format: OutputOption, heading: &str, mut result: Value) -> anyhow::Result<()> {
         let hints = self.hints()?;
-        let inspection = self.inspection;
+        let report = self.report;
         let object = self.object();
         if format.is_json() {
-            result["module"] = json!(inspection);
+            result["module"] = json!(report);
             result["manifest"] = json!(object);
             return output::print_json(&result);
         }
@@ -108,11 +38,10 @@ impl PluginManifestSnippet<'_> {
 
     /// Returns YAML comments that show how a configuration uses the plugin.
     fn hints(&self) -> anyhow::Result<String> {
-        let Self {
-            manifest, inspection, ..
-        } = self;
-        let name = &manifest.name;
-        let quoted = haptic_api::yaml::write(name).context("writing the name")?;
+        let name = self.name;
+        let inspection = &self.report.inspection;
+        let manifest = &self.report.metadata.manifest;
+        let quoted = haptic_api::yaml::write(&name).context("writing the name")?;
         let quoted = quoted.trim_end();
         let contracts: Vec<String> = inspection.contracts.iter().map(ToString::to_string).collect();
         let mut text = format!(
@@ -141,75 +70,24 @@ impl PluginManifestSnippet<'_> {
     }
 
     fn object(self) -> HAProxyPlugin {
-        let Self {
-            manifest,
-            inspection,
-            module,
-            cosign_key,
-        } = self;
-        let default = PluginLimits::default();
-        let limits = PluginLimits {
-            timeout: manifest.limits.timeout.unwrap_or(default.timeout),
-            memory: manifest.limits.memory.unwrap_or(default.memory),
-            output_bytes: manifest.limits.output_bytes.unwrap_or(default.output_bytes),
+        let inspection = &self.report.inspection;
+        let manifest = &self.report.metadata.manifest;
+        // The operator supplies data files. A module must not point the controller at a file or a Secret.
+        let request = PluginRequest {
+            data: Vec::new(),
+            ..manifest.request.clone().unwrap_or_default()
         };
-        let is_handler = inspection.contracts.contains(&Contract::Request);
-        let request = is_handler.then(|| manifest.request.as_ref().map_or_default(ManifestRequest::to_spec));
+
         let spec = HAProxyPluginSpec {
-            module,
+            module: self.module,
             sha256: Some(inspection.sha256.to_string()),
-            cosign_key,
+            cosign_key: self.cosign_key,
             config: manifest.config.clone(),
-            limits,
+            limits: manifest.limits,
             pure: manifest.pure,
-            request,
+            request: inspection.contracts.contains(&Contract::Request).then_some(request),
             ..HAProxyPluginSpec::default()
         };
-        HAProxyPlugin::new(&manifest.name, spec)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_built_in_handler_has_the_grants_of_its_project() -> anyhow::Result<()> {
-        for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../plugins/handlers"))? {
-            let Some(project) = Manifest::read(&entry?.path())? else {
-                continue;
-            };
-            let request = |manifest: &Manifest| manifest.request.as_ref().map(ManifestRequest::to_spec);
-            assert_eq!(
-                request(&builtin_manifest(project.name.clone())?),
-                request(&project),
-                "{}",
-                project.name
-            );
-        }
-        Ok(())
-    }
-
-    #[test]
-    fn an_image_keeps_the_route_list_of_its_project() -> anyhow::Result<()> {
-        let project: Manifest = serde_json::from_value(json!({ "name": "p", "language": "rust", "routes": "v1" }))?;
-        assert_eq!(
-            manifest_from_annotations("p".to_owned(), &manifest_annotations(&project))?,
-            project
-        );
-        Ok(())
-    }
-
-    #[test]
-    fn an_image_keeps_the_grants_and_limits_of_its_project() -> anyhow::Result<()> {
-        let request = json!({ "bodyBytes": 9, "grants": { "clock": true, "secrets": ["a"] } });
-        let project = json!({ "name": "p", "language": "rust", "limits": { "memory": "8Mi" }, "request": request });
-        let project: Manifest = serde_json::from_value(project)?;
-        assert_eq!(
-            manifest_from_annotations("p".to_owned(), &manifest_annotations(&project))?,
-            project
-        );
-        assert!(manifest_annotations(&default_manifest("p".to_owned())).is_empty());
-        Ok(())
+        HAProxyPlugin::new(self.name, spec)
     }
 }

@@ -12,6 +12,7 @@ use clap::Args;
 use haptic_command::{builtin, failure::NegativeResult};
 use haptic_model::Digest;
 use haptic_plugin_fetch::{FetchError, Fetcher, ImageReference, Limits, PublicKey, Reason, Stage, Transport};
+use haptic_plugin_metadata::{EmbeddedManifest, Metadata};
 use haptic_plugin_testing::manifest::{MANIFEST, Manifest};
 
 use crate::{login, module};
@@ -139,6 +140,24 @@ impl Module {
     }
 }
 
+// === impl ModuleOrigin ===
+
+impl ModuleOrigin {
+    /// Adds the limits and grants of an image that haptic 0.6 has pushed, which has them in an annotation.
+    pub(crate) fn complete(&self, metadata: &mut Metadata) -> anyhow::Result<()> {
+        const NEEDS: &str = "rs.haptic.plugin.needs";
+
+        if let Self::Image { annotations, .. } = self
+            && let Some(text) = annotations.get(NEEDS)
+            && metadata.manifest == EmbeddedManifest::default()
+        {
+            metadata.manifest =
+                serde_json::from_str(text).with_context(|| format!("reading the annotation {NEEDS}"))?;
+        }
+        Ok(())
+    }
+}
+
 /// Returns whether `plugin` starts with a host. Docker Hub is not the default, so that a mistyped path or built-in name
 /// cannot run someone else's module.
 fn names_a_registry(plugin: &str) -> bool {
@@ -180,6 +199,24 @@ fn digest(text: &str) -> Result<Digest, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_image_of_release_0_6_keeps_its_grants_and_limits() -> anyhow::Result<()> {
+        let needs =
+            r#"{"request":{"bodyBytes":9,"partialBody":"Reject","grants":{"clock":true}},"limits":{"memory":"8Mi"}}"#;
+        let origin = ModuleOrigin::Image {
+            image: "localhost/p:1".parse()?,
+            cosign_key: None,
+            annotations: BTreeMap::from([("rs.haptic.plugin.needs".to_owned(), needs.to_owned())]),
+        };
+        let mut metadata = Metadata::default();
+        origin.complete(&mut metadata)?;
+
+        assert_eq!(metadata.manifest.limits.memory().get(), 8 << 20);
+        let request = metadata.manifest.request.unwrap_or_default();
+        assert!(request.grants.clock && request.body_bytes == 9);
+        Ok(())
+    }
 
     #[test]
     fn only_a_reference_with_a_host_is_an_image() {

@@ -67,6 +67,7 @@ fn may_hold_sources(language: Language, dir: &Path) -> bool {
     match language {
         Language::Rust | Language::Go => !is_inside(dir, &OTHER_DIRS),
         Language::Python | Language::JavaScript => is_inside(dir, &SOURCE_DIRS),
+        Language::Cel | Language::Other => false,
     }
 }
 
@@ -76,7 +77,8 @@ fn is_source(manifest: &Manifest, file: &Path) -> bool {
         || match manifest.language {
             Language::Rust => matches!(extension, "rs" | "toml" | "lock" | "wit"),
             Language::Go => matches!(extension, "go" | "mod" | "sum"),
-            Language::Python => false,
+            Language::Python | Language::Other => false,
+            Language::Cel => file == Path::new("rules.yaml"),
             // Only a JavaScript module has its grants built in.
             Language::JavaScript => {
                 let grants = manifest.request.as_ref().map(|request| &request.grants);

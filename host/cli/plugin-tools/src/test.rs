@@ -10,8 +10,9 @@ use std::{
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use haptic_api::RouteListVersion;
-use haptic_command::{exit, offline::example::ExampleRender, output, plugin_host};
+use haptic_command::{builtin, exit, offline::example::ExampleRender, output, plugin_host};
 use haptic_model::traits::Diagnostic;
+use haptic_plugin_host::rule_set;
 use haptic_plugin_testing::{Project, RenderedManifests, TestReport, TestRunOptions, Thoroughness, junit, run, text};
 
 use crate::module;
@@ -108,6 +109,13 @@ impl TestOutput {
 // === impl PluginLocation ===
 
 impl PluginLocation {
+    pub(crate) fn project(directory: &Path) -> Self {
+        Self {
+            plugin: directory.to_owned(),
+            module: None,
+        }
+    }
+
     /// Opens the project and renders its manifests. Returns it with the directory of the compilation cache.
     pub(crate) fn open(&self) -> anyhow::Result<(Project, Option<PathBuf>)> {
         let mut project = match &self.module {
@@ -123,6 +131,10 @@ impl PluginLocation {
         let bytes = module::read_without_warning(&project.module)?;
         let (host, cache_dir) = plugin_host::create_with_user_cache()?;
         module::announce_compilation(&host, &bytes);
+        if rule_set::is_rule_set(&bytes) {
+            project.built_in = builtin::images();
+        }
+
         let routes = project.routes;
         project.render_manifests(|directory| render(directory, routes));
         Ok((project, cache_dir))

@@ -32,6 +32,7 @@ use haptic_model::Finding;
 use haptic_pipeline::{
     clock::{Timestamp, WallClock},
     compiled::ActiveConfig,
+    failed_call::CapturedCase,
 };
 use haptic_plugin_loader::PluginState;
 use haptic_stages::{
@@ -124,6 +125,16 @@ impl Overview {
         // Its configuration was accepted, so clear earlier errors. A later rejection is reported again.
         self.0.record.lock().config = ConfigRecord::default();
         *self.0.iteration.write() = Some(Arc::new(info));
+    }
+
+    /// Returns the last failed call of a plugin of the newest configuration as a case. Blocks.
+    pub(crate) fn failed_call(&self, plugin: &str) -> Option<CapturedCase> {
+        let states = Arc::clone(&self.0.process.read().as_ref()?.plugins.borrow());
+        let call = states.iter().find(|state| *state.name == *plugin)?.last_failure.get()?;
+
+        let iteration = self.0.iteration.read().clone();
+        let objects = iteration.map(|iteration| iteration.compiled.get().store.lock().snapshot());
+        Some(CapturedCase::masked(&call, objects.as_deref()))
     }
 
     /// Sets the way to reach the agents, from which the decisions of checks and the traffic are read.

@@ -94,6 +94,11 @@ struct EventsQuery {
     correlation: Option<String>,
 }
 
+#[derive(Deserialize)]
+struct PluginQuery {
+    plugin: String,
+}
+
 // === impl ProbeServer ===
 
 impl ProbeServer {
@@ -152,6 +157,7 @@ impl DebugServer {
         }
         let router = Router::new()
             .route("/debug/events", get(events))
+            .route("/debug/plugin-failure", get(plugin_failure))
             .route(
                 "/debug/vars",
                 get(|State(context): State<DebugContext>| async move { context.variables() }),
@@ -311,6 +317,19 @@ async fn events(State(context): State<DebugContext>, Query(query): Query<EventsQ
         events.retain(|event| event.correlation == Correlation(number));
     }
     Json(json!({ "events": events })).into_response()
+}
+
+async fn plugin_failure(State(context): State<DebugContext>, Query(query): Query<PluginQuery>) -> Response {
+    let overview = context.debug_state.overview().clone();
+    match tokio::task::spawn_blocking(move || overview.failed_call(&query.plugin)).await {
+        Ok(Some(case)) => Json(case).into_response(),
+        Ok(None) => (
+            StatusCode::NOT_FOUND,
+            "no call of this plugin has failed in this process\n",
+        )
+            .into_response(),
+        Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
 }
 
 fn metrics_router(registry: SharedRegistry) -> Router {

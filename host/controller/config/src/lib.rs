@@ -89,6 +89,7 @@ pub struct Candidate {
     pub reporting: Arc<Reporting>,
     /// Plugins may import `haptic:plugin/*` only.
     pub pure_plugins: bool,
+    pub plugin_limit_ceiling: haptic_api::PluginLimitCeiling,
     pub cluster: ClusterSettings,
     pub sources: TemplateSources,
     /// Findings about unused and ambiguous names, located in their manifests.

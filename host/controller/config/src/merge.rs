@@ -256,6 +256,7 @@ pub(crate) fn candidate(
             ),
         }),
         pure_plugins: spec.templating.pure_plugins,
+        plugin_limit_ceiling: spec.plugin_limit_ceiling.unwrap_or_default(),
         cluster: ClusterSettings {
             pod_labels: spec.pod_selector.match_labels,
             leader_election: spec.controller.leader_election,

@@ -16,6 +16,7 @@ pub mod content_review;
 pub mod declared;
 pub mod deferral;
 pub mod execute;
+pub mod failed_call;
 pub mod load_gate;
 pub mod lookups;
 pub mod quarantine;

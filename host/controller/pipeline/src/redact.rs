@@ -14,7 +14,7 @@ use serde_json::Value;
 pub use self::manifests::public_lines;
 
 /// The replacement for a secret.
-const MASK: &str = "***";
+pub(crate) const MASK: &str = "***";
 
 /// A function that masks one kind of secret.
 type Mask = fn(&str) -> Cow<'_, str>;

@@ -38,6 +38,7 @@ pub static LOADER: LazyLock<PluginLoader> = LazyLock::new(|| {
         .iter()
         .map(|plugin| (plugin.name.to_owned(), plugin.module.into()));
     let images = plugins.iter().map(|plugin| EmbeddedModule {
+        name: plugin.name,
         module: plugin.module,
         image: plugin.image,
     });

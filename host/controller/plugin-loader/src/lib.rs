@@ -2,6 +2,7 @@
 //! uses the modules that are available, and reports the missing ones. It blocks, but never on the network.
 
 mod data;
+mod described;
 mod module;
 pub mod request_checks;
 mod state;
@@ -13,23 +14,20 @@ use bytes::Bytes;
 use haptic_api as api;
 use haptic_config::{Candidate, NamedPlugin};
 use haptic_model::translation::Translator;
-use haptic_model::{
-    Digest, Finding, FindingCode,
-    traits::{Contract, FailurePolicy},
-};
+use haptic_model::{Digest, Finding, FindingCode, traits::Contract};
 use haptic_model::{RuleExceptions, RuleModes, traits::Enforcement};
 use haptic_plugin_fetch::{
     Cache, CacheError, DataSlot, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
 };
-use haptic_plugin_host::{
-    InvalidPluginSet, Limits, LoadedPlugin, PluginHost, PluginSet, PluginSettings, PluginUse, Purity, ValidatorScope,
-};
+use haptic_plugin_host::{InvalidPluginSet, LoadedPlugin, PluginHost, PluginSet, PluginUse, Purity, ValidatorScope};
+use haptic_plugin_metadata::Metadata;
 use haptic_store::RawObject;
 use thiserror::Error;
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
     data::DataFiles,
+    described::{Requirements, Shortfall},
     module::Module,
     request_checks::{CheckCatalog, RequestPlugin, Trials, validate_request},
 };
@@ -68,6 +66,7 @@ struct LoadedModule {
     plugin: Arc<LoadedPlugin>,
     bytes: Bytes,
     data: DataFiles,
+    metadata: Metadata,
 }
 
 #[derive(Debug, Error)]
@@ -147,6 +146,14 @@ impl PluginLoader {
         let mut uses = Vec::new();
         let mut errors = Vec::new();
         let mut checks = CheckCatalog::default();
+        let requirements = Requirements {
+            purity: if candidate.pure_plugins {
+                Purity::Pure
+            } else {
+                Purity::Wasi
+            },
+            ceiling: candidate.plugin_limit_ceiling,
+        };
         for named in &candidate.plugins {
             if self.is_native(named) {
                 result.warnings.push(native_warning(named));
@@ -156,7 +163,7 @@ impl PluginLoader {
 
             let spec = &named.plugin.spec;
             let validators = scopes(candidate, &named.raw.name);
-            let (mut state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
+            let (mut state, module) = self.load_one(named, &candidate.attached, requirements);
             match (&state.progress, spec.failure_policy) {
                 (Ok(()), _) => {
                     let requests = module_requests(named, &candidate.attached);
@@ -180,7 +187,20 @@ impl PluginLoader {
             if let Err(fault) = &state.progress {
                 checks.add_failure(state.name.clone(), fault.reason);
             }
-            if let Some(LoadedModule { plugin, bytes, data }) = module {
+            if let Some(LoadedModule {
+                plugin,
+                bytes,
+                data,
+                metadata,
+            }) = module
+            {
+                let shortfalls = described::shortfalls(spec, &metadata, requirements.ceiling);
+                result.warnings.extend(
+                    shortfalls
+                        .into_iter()
+                        .map(|shortfall| shortfall_warning(named, shortfall)),
+                );
+
                 if handles_requests(&plugin) {
                     // Each policy has its own trial, and its settings may need less than the defaults do.
                     if let Err(fault) = self
@@ -196,6 +216,7 @@ impl PluginLoader {
                         bytes,
                         data,
                         spec,
+                        metadata.settings_schema,
                         Arc::clone(&self.trials),
                     ));
                 }
@@ -210,7 +231,7 @@ impl PluginLoader {
         }
         for named in candidate.required_plugins.iter().filter(|named| !self.is_native(named)) {
             // `purePlugins` concerns the operator's plugins. These are as much a part of haptic as its libraries.
-            match self.load_one(named, &[], false) {
+            match self.load_one(named, &[], Requirements::default()) {
                 (
                     PluginState {
                         progress: Err(fault), ..
@@ -294,17 +315,21 @@ impl PluginLoader {
         &self,
         named: &NamedPlugin,
         attached: &[Arc<RawObject>],
-        pure: bool,
+        requirements: Requirements,
     ) -> (PluginState, Option<LoadedModule>) {
-        let mut state = PluginState::from_resource(named);
+        let mut state = PluginState {
+            last_failure: self.host.last_failure(&named.raw.name),
+            ..PluginState::from_resource(named)
+        };
         let mut load = || {
             let bytes = self.open(Module::resolve(named, attached, &self.builtin)?, &mut state)?;
-            let plugin = self.load_module(named, &bytes, pure)?;
+            let (plugin, metadata) = self.load_module(named, &bytes, requirements)?;
             if !handles_requests(&plugin) || data::files(named).next().is_none() {
                 return Ok(LoadedModule {
                     plugin,
                     bytes,
                     data: DataFiles::new(),
+                    metadata,
                 });
             }
             let check = |files: &DataFiles| {
@@ -318,6 +343,7 @@ impl PluginLoader {
                 plugin,
                 bytes,
                 data: files?,
+                metadata,
             })
         };
         let loaded: Result<_, PluginError> = load();
@@ -345,27 +371,26 @@ impl PluginLoader {
         }
     }
 
-    fn load_module(&self, named: &NamedPlugin, module: &Bytes, pure: bool) -> Result<Arc<LoadedPlugin>, PluginError> {
+    fn load_module(
+        &self,
+        named: &NamedPlugin,
+        module: &Bytes,
+        requirements: Requirements,
+    ) -> Result<(Arc<LoadedPlugin>, Metadata), PluginError> {
         let spec = &named.plugin.spec;
         let pinned = spec.sha256.as_deref().and_then(|digest| digest.parse::<Digest>().ok());
-        let settings = PluginSettings {
-            config: serde_json::Value::Object(spec.config.clone()),
-            limits: Limits {
-                timeout: spec.limits.timeout.get(),
-                memory_bytes: spec.limits.memory.get(),
-                output_bytes: spec.limits.output_bytes.get(),
-                ..Limits::default()
-            },
-            failure_policy: match spec.failure_policy {
-                api::FailurePolicy::Fail => FailurePolicy::Fail,
-                api::FailurePolicy::Ignore => FailurePolicy::Ignore,
-            },
-            purity: if pure || spec.pure { Purity::Pure } else { Purity::Wasi },
-        };
+        if pinned.is_some() {
+            // Another module's schema would report the wrong cause.
+            haptic_plugin_host::verify(module, pinned).map_err(|error| PluginError::from_error(&error))?;
+        }
+
+        let metadata = described::read(module)?;
+        let settings = described::settings(spec, &metadata, requirements)?;
         let plugin = self.host.load(&named.raw.name, module, pinned, &settings);
         let plugin = plugin.map_err(|error| PluginError::from_error(&error.reason))?;
+
         let Some(request) = &spec.request else {
-            return Ok(plugin);
+            return Ok((plugin, metadata));
         };
         if !handles_requests(&plugin) {
             let message = "spec.request is set, but the module exports no request handler".to_owned();
@@ -377,7 +402,7 @@ impl PluginLoader {
         }
         validate_request(request)
             .map_err(|message| PluginError::new(api::PluginReason::ConfigRefused, message, "fix spec.request"))?;
-        Ok(plugin)
+        Ok((plugin, metadata))
     }
 }
 
@@ -464,6 +489,11 @@ fn closed_routes_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
 fn trial_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
     let message = format!("plugin `{}`: {}", named.raw.name, fault.message);
     locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
+}
+
+fn shortfall_warning(named: &NamedPlugin, shortfall: Shortfall) -> Finding {
+    let message = format!("plugin `{}` {}", named.raw.name, shortfall.message);
+    locate(named, Finding::warning(FindingCode::ConfigInvalid, message)).hint(shortfall.hint)
 }
 
 fn native_warning(named: &NamedPlugin) -> Finding {

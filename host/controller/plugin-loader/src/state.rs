@@ -6,7 +6,7 @@ use haptic_api::{ConditionStatus, PluginConditionType, PluginReason};
 use haptic_config::NamedPlugin;
 use haptic_model::traits::PluginFailureKind;
 use haptic_plugin_fetch::{FetchError, ModuleRequest, Reason};
-use haptic_plugin_host::{InvalidPluginSet, LoadErrorReason, request::TrialError};
+use haptic_plugin_host::{InvalidPluginSet, LastFailure, LoadErrorReason, request::TrialError};
 use serde_json::Value;
 
 use crate::DataState;
@@ -26,6 +26,7 @@ pub struct PluginState {
     pub missing: Option<ModuleRequest>,
     /// The data files, once the module has loaded.
     pub data: Vec<DataState>,
+    pub last_failure: LastFailure,
 }
 
 /// The method by which a module's integrity is verified.
@@ -76,6 +77,7 @@ impl PluginState {
             progress: Ok(()),
             missing: None,
             data: Vec::new(),
+            last_failure: LastFailure::default(),
         }
     }
 
@@ -214,7 +216,7 @@ impl PluginError {
             LoadErrorReason::TooCostly(_) => (PluginReason::TooCostly, "reduce the size and complexity of the plugin"),
             LoadErrorReason::Compile(failure) if failure.is_cost() => (
                 PluginReason::TooCostly,
-                "reduce the size of the plugin, or give haptic more memory or CPU",
+                "raise the plugin's spec.compileTime, give haptic more memory or CPU, or reduce the size of the plugin",
             ),
             LoadErrorReason::Compile(_) => (
                 PluginReason::CompilerFailed,
@@ -232,19 +234,20 @@ impl PluginError {
                 PluginReason::NoContract,
                 "run `haptic plugin inspect` to list the module's exports",
             ),
+            LoadErrorReason::Rules(_) => (PluginReason::InvalidMetadata, "report this to the author of the plugin"),
             LoadErrorReason::Config { .. } => (PluginReason::ConfigRefused, "fix the plugin's spec.config"),
             LoadErrorReason::Declaration { .. } => (
                 PluginReason::DeclarationRefused,
                 "report this to the author of the plugin",
             ),
-            LoadErrorReason::Start(PluginFailureKind::Timeout { .. } | PluginFailureKind::MemoryLimit { .. }) => {
+            LoadErrorReason::Start(PluginFailureKind::Timeout { .. } | PluginFailureKind::MemoryLimit { .. }, _) => {
                 (PluginReason::StartFailed, "raise the plugin's spec.limits")
             }
             LoadErrorReason::AddressSpace => (
                 PluginReason::StartFailed,
                 "remove the limit of `ulimit -v` or LimitAS; the reservation uses no memory",
             ),
-            LoadErrorReason::Start(_) | LoadErrorReason::Runtime(_) => {
+            LoadErrorReason::Start(..) | LoadErrorReason::Runtime(_) => {
                 (PluginReason::StartFailed, "report this to the author of the plugin")
             }
         };
@@ -259,6 +262,7 @@ impl PluginError {
                 PluginConditionType::Verified
             }
             R::NotAComponent
+            | R::InvalidMetadata
             | R::TooCostly
             | R::CompilerFailed
             | R::ImportsRefused

@@ -9,11 +9,12 @@ use haptic_config::{Candidate, ConfigObjects, testing::raw};
 use haptic_model::Digest;
 use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
 use haptic_plugin_host::PluginHost;
+use haptic_plugin_metadata::{Metadata, Schema};
 use haptic_store::{RawChange, RawKey};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::{PluginLoader, Verification, module::Module};
+use crate::{PluginLoader, Verification, described, module::Module};
 
 fn loader() -> PluginLoader {
     let fetcher = Fetcher::new(Transport::new(Limits::default()).unwrap(), None);
@@ -302,4 +303,76 @@ fn conditions_become_true_in_order() {
             ),
         ]
     );
+}
+
+/// Returns the settings and the warnings for a module's manifest and the `spec` of its HAProxyPlugin.
+fn described(manifest: Value, mut spec: Value) -> (haptic_plugin_host::PluginSettings, Vec<String>) {
+    spec["module"] = json!({});
+    let spec = serde_json::from_value(spec).unwrap();
+    let metadata = Metadata {
+        manifest: serde_json::from_value(manifest).unwrap(),
+        ..Metadata::default()
+    };
+
+    let requirements = described::Requirements::default();
+    let shortfalls = described::shortfalls(&spec, &metadata, requirements.ceiling).into_iter();
+    let settings = described::settings(&spec, &metadata, requirements).unwrap();
+    (settings, shortfalls.map(|shortfall| shortfall.message).collect())
+}
+
+#[test]
+fn the_limits_of_a_module_are_defaults_up_to_the_ceiling() {
+    for (stated, set, expected_ms, is_lowered) in [
+        (None, None, 100, false),
+        (Some("5s"), None, 5000, false),
+        (Some("5s"), Some("1s"), 1000, false),
+        (Some("1m"), None, 10_000, true),
+        (Some("1m"), Some("30s"), 30_000, false),
+    ] {
+        let limits = |timeout: Option<&str>| json!({ "limits": { "timeout": timeout } });
+        let (settings, warnings) = described(limits(stated), limits(set));
+        assert_eq!(settings.limits.timeout.as_millis(), expected_ms, "{stated:?} {set:?}");
+        assert_eq!(!warnings.is_empty(), is_lowered, "{warnings:?}");
+    }
+}
+
+#[test]
+fn a_missing_grant_is_named() {
+    let needs = json!({ "request": { "grants": { "clock": true, "state": true } } });
+    let (_, warnings) = described(needs, json!({ "request": { "grants": { "clock": true } } }));
+    assert!(warnings[0].ends_with(": grants.state"), "{warnings:?}");
+}
+
+#[test]
+fn only_the_operator_raises_the_time_for_compilation() {
+    let raised = json!({ "compileTime": "5m" });
+    assert_eq!(described(raised.clone(), json!({})).0.compile_time, None);
+    assert_eq!(
+        described(json!({}), raised).0.compile_time,
+        Some(Duration::from_mins(5))
+    );
+}
+
+#[test]
+fn the_schema_rejects_a_config_before_the_module_is_compiled() {
+    let schema = json!({ "type": "object", "properties": { "limit": { "type": "integer" } } });
+    let metadata = Metadata {
+        config_schema: Some(Schema::parse(schema.to_string().as_bytes()).unwrap()),
+        ..Metadata::default()
+    };
+    let module = metadata.embed(b"not wasm").unwrap();
+    let map = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "namespace": "default", "name": "modules" },
+        "binaryData": { "m.wasm": BASE64_STANDARD.encode(&module) },
+    });
+    let mut guard = plugin(
+        &json!({ "configMap": { "name": "modules", "key": "m.wasm" } }),
+        &module,
+        "Fail",
+    );
+    guard["spec"]["config"] = json!({ "limit": "10s" });
+
+    let (_, reason, message) = failed_condition(&candidate(&[config(&["guard"]), guard, map]));
+    assert_eq!(reason, PluginReason::ConfigRefused);
+    assert!(message.contains("config.limit must be"), "{message}");
 }

@@ -110,6 +110,7 @@ impl PluginStatus {
             // Use the serialized name of the contract, such as `auxiliary-file`.
             let contract_name = |contract| Some(serde_json::to_value(contract).ok()?.as_str()?.to_owned());
             status.contracts = plugin.contracts().into_iter().filter_map(contract_name).collect();
+            status.version = plugin.version().map(str::to_owned);
             status.wit_generation = Some(plugin.generation().to_owned());
             status.sha256 = Some(plugin.digest().to_string());
             status.mean_call_nanos = counter

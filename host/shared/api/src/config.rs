@@ -104,6 +104,9 @@ pub struct HAProxyTemplateConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub plugins: Vec<PluginRef>,
+    /// The highest limits that a module can give itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plugin_limit_ceiling: Option<crate::PluginLimitCeiling>,
     /// The plugins that validate the rendered output, and the files that each one validates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]

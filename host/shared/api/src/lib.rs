@@ -47,7 +47,7 @@ pub use ownership::{OwnEntries, OwnedResource, OwnedScope, StatusOwnership};
 pub use plugin::{
     ArchiveFormat, BuiltinModule, ConfigMapModule, FailurePolicy, FileModule, HAProxyPlugin, HAProxyPluginSpec,
     HAProxyPluginStatus, HttpModule, OciModule, PartialBody, PluginConditionType, PluginDataFile, PluginGrants,
-    PluginLimits, PluginModule, PluginReason, PluginRequest,
+    PluginLimitCeiling, PluginLimits, PluginModule, PluginReason, PluginRequest,
 };
 pub use pod::{HAProxyPod, PodFile, PodPort, PortProtocol};
 pub use published::{

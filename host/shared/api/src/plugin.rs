@@ -24,6 +24,7 @@ use crate::{Bytes, Condition, Duration, rules, schema, status::conditions, templ
         type_ = "string",
         json_path = ".status.conditions[?(@.type=='Ready')].status"
     ),
+    printcolumn(name = "Version", type_ = "string", json_path = ".status.version"),
     printcolumn(name = "Contracts", type_ = "string", json_path = ".status.contracts"),
     printcolumn(name = "Policy", type_ = "string", json_path = ".spec.failurePolicy"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
@@ -45,8 +46,11 @@ pub struct HAProxyPluginSpec {
     #[schemars(schema_with = "schema::free_object")]
     pub config: Map<String, Value>,
     /// Resource limits for a single plugin call.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "PluginLimits::is_empty")]
     pub limits: PluginLimits,
+    /// The CPU time that compiling the module may take, at most 1h. Default: 60s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compile_time: Option<Duration>,
     /// How to handle a plugin that fails to load or run. `Fail` blocks the change, and `Ignore` reports a warning and
     /// continues without the plugin. Default: Fail.
     #[serde(default)]
@@ -256,14 +260,29 @@ pub struct BuiltinModule {
 }
 
 /// Resource limits for a single plugin call.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PluginLimits {
+    /// The time limit for one call. Default: that of the module, or 100ms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Duration>,
+    /// The memory limit for one instance. Default: that of the module, or 64Mi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<Bytes>,
+    /// The maximum size of the result of one call. Default: that of the module, or 1Mi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output_bytes: Option<Bytes>,
+}
+
+/// The highest limits that a module can give itself. An HAProxyPlugin's own `limits` may be higher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub struct PluginLimits {
-    /// The time limit for one call. Default: 100ms.
+pub struct PluginLimitCeiling {
+    /// The time limit for one call. Default: 10s.
     pub timeout: Duration,
-    /// The memory limit for one instance. Default: 64Mi.
+    /// The memory limit for one instance. Default: 256Mi.
     pub memory: Bytes,
-    /// The maximum size of the result of one call. Default: 1Mi.
+    /// The maximum size of the result of one call. Default: 16Mi.
     pub output_bytes: Bytes,
 }
 
@@ -291,6 +310,9 @@ pub struct HAProxyPluginStatus {
     /// The plugin contracts that the component exports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub contracts: Vec<String>,
+    /// The version that the component in use states.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// The version of the WIT package that the component was built against.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wit_generation: Option<String>,
@@ -362,6 +384,8 @@ pub enum PluginReason {
     CacheFailed,
     /// The module is not a component that this host can compile.
     NotAComponent,
+    /// The description or the rules in the module are malformed.
+    InvalidMetadata,
     /// Compiling the module would exceed the host's resource limits.
     TooCostly,
     /// The compiler process failed to start or exited early.
@@ -399,7 +423,7 @@ impl std::fmt::Display for PluginConditionType {
 
 impl PluginReason {
     /// All reasons, in documentation order.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::Succeeded,
         Self::BuiltIn,
         Self::SignatureVerified,
@@ -422,6 +446,7 @@ impl PluginReason {
         Self::SignatureInvalid,
         Self::CacheFailed,
         Self::NotAComponent,
+        Self::InvalidMetadata,
         Self::TooCostly,
         Self::CompilerFailed,
         Self::ImportsRefused,
@@ -442,12 +467,56 @@ impl std::fmt::Display for PluginReason {
 
 // === impl PluginLimits ===
 
-impl Default for PluginLimits {
+impl PluginLimits {
+    /// Returns these limits, with those of `defaults` where they are not set.
+    #[must_use]
+    pub fn or(self, defaults: Self) -> Self {
+        Self {
+            timeout: self.timeout.or(defaults.timeout),
+            memory: self.memory.or(defaults.memory),
+            output_bytes: self.output_bytes.or(defaults.output_bytes),
+        }
+    }
+
+    /// Returns these limits, lowered to the ceiling.
+    #[must_use]
+    pub fn at_most(self, ceiling: PluginLimitCeiling) -> Self {
+        Self {
+            timeout: self.timeout.map(|timeout| timeout.min(ceiling.timeout)),
+            memory: self.memory.map(|memory| memory.min(ceiling.memory)),
+            output_bytes: self.output_bytes.map(|bytes| bytes.min(ceiling.output_bytes)),
+        }
+    }
+
+    /// Returns whether no limit is set.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns the time limit, or its default.
+    pub fn timeout(self) -> Duration {
+        self.timeout.unwrap_or(Duration::from_millis(100))
+    }
+
+    /// Returns the memory limit, or its default.
+    pub fn memory(self) -> Bytes {
+        self.memory.unwrap_or(Bytes::from_mib(64))
+    }
+
+    /// Returns the limit on a result, or its default.
+    pub fn output_bytes(self) -> Bytes {
+        self.output_bytes.unwrap_or(Bytes::from_mib(1))
+    }
+}
+
+// === impl PluginLimitCeiling ===
+
+impl Default for PluginLimitCeiling {
     fn default() -> Self {
         Self {
-            timeout: Duration::from_millis(100),
-            memory: Bytes::from_mib(64),
-            output_bytes: Bytes::from_mib(1),
+            timeout: Duration::from_millis(10_000),
+            memory: Bytes::from_mib(256),
+            output_bytes: Bytes::from_mib(16),
         }
     }
 }

@@ -200,7 +200,16 @@ pub enum FailurePolicy {
 pub struct PluginFailure {
     pub plugin: Arc<str>,
     pub kind: PluginFailureKind,
+    /// It is not part of the message, which tenants may read and which must not vary with the moment of a timeout.
+    #[serde(default, skip_serializing_if = "PluginBacktrace::is_empty")]
+    pub backtrace: PluginBacktrace,
 }
+
+/// The plugin's functions that were running when it was stopped, the innermost first.
+///
+/// It displays as a suffix for the failure's message, which is empty if the module has no function names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PluginBacktrace(pub Vec<String>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "reason", rename_all = "snake_case")]
@@ -242,6 +251,32 @@ pub enum PluginFailureKind {
     NotLoaded {
         message: String,
     },
+}
+
+impl PluginFailure {
+    /// Creates a failure without a backtrace.
+    pub fn new(plugin: Arc<str>, kind: PluginFailureKind) -> Self {
+        Self {
+            plugin,
+            kind,
+            backtrace: PluginBacktrace::default(),
+        }
+    }
+}
+
+impl PluginBacktrace {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl fmt::Display for PluginBacktrace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_empty() {
+            return Ok(());
+        }
+        write!(f, "; backtrace: {}", self.0.join(" ← "))
+    }
 }
 
 impl fmt::Display for PluginFailureKind {

@@ -44,6 +44,8 @@ pub(crate) struct Call {
     /// The first panic that the guest logged in this call, truncated and without control characters.
     pub(crate) panic: Option<String>,
     pub(crate) sources: Sources,
+    /// Whether the guest has advanced a generator of random numbers.
+    pub(crate) has_drawn_random: bool,
     pub(crate) granted: Option<GrantedServices>,
     totals: Arc<Totals>,
     deadline: Deadline,
@@ -66,6 +68,7 @@ pub(crate) fn store(engine: &Engine, totals: &Arc<Totals>, limits: Limits) -> St
         stderr: Stderr::default(),
         panic: None,
         sources: Sources::default(),
+        has_drawn_random: false,
         granted: None,
         totals: Arc::clone(totals),
         deadline: Deadline::start(limits.timeout),
@@ -114,6 +117,11 @@ impl Call {
         self.deadline = Deadline::lazy(now, timeout);
         self.input_read = 0;
         self.panic = None;
+    }
+
+    /// Gives the guest its whole timeout again, after work of the host that it must not pay for.
+    pub(crate) fn restart_deadline(&mut self) {
+        self.deadline = Deadline::start(self.limits.timeout);
     }
 
     /// Clears what one request has left behind, so that it does not affect the next one's logs or errors.

@@ -10,7 +10,6 @@ mod service;
 use std::{io, path::PathBuf, time::Duration};
 
 use thiserror::Error;
-use wasmtime::Engine;
 
 pub use self::{process::CompilerProcess, service::compile_for_parent};
 
@@ -48,9 +47,7 @@ pub enum CompileFailure {
          memory"
     )]
     Memory { limit_bytes: u64 },
-    #[error(
-        "compilation needs more than {limit_ms} ms of CPU time; make the plugin smaller, or build with optimization"
-    )]
+    #[error("compilation needs more than {limit_ms} ms of CPU time; make the plugin smaller, or raise `compileTime`")]
     ProcessorTime { limit_ms: u64 },
     #[error("compilation takes more than {limit_ms} ms; make the plugin smaller, or give haptic more CPU")]
     Time { limit_ms: u64 },
@@ -70,15 +67,33 @@ pub(crate) enum CompileError {
 
 impl Compiler {
     /// Compiles a component to an image. Blocks, for seconds if the component is large.
-    pub(crate) fn image(&self, engine: &Engine, component: &[u8]) -> Result<Vec<u8>, CompileError> {
+    ///
+    /// `processor_time` replaces that of the compiler's limits.
+    pub(crate) fn image(&self, component: &[u8], processor_time: Option<Duration>) -> Result<Vec<u8>, CompileError> {
         match self {
-            Self::InProcess => engine.precompile_component(component).map_err(CompileError::Rejected),
-            Self::Process(process) => process.image(component),
+            Self::InProcess => {
+                haptic_wasm_engine::compile(haptic_wasm_engine::config(), component).map_err(CompileError::Rejected)
+            }
+            Self::Process(process) => process.image(component, processor_time),
         }
     }
 }
 
 // === impl CompileLimits ===
+
+impl CompileLimits {
+    /// Returns the limits with another CPU time, and as much more wall-clock time as a busy machine needs for it.
+    fn with_processor_time(self, processor_time: Duration) -> Self {
+        const WALL_CLOCK_FACTOR: u32 = 5;
+
+        let processor_time = processor_time.min(Duration::from_hours(1));
+        Self {
+            processor_time,
+            time: self.time.max(processor_time * WALL_CLOCK_FACTOR),
+            ..self
+        }
+    }
+}
 
 impl Default for CompileLimits {
     fn default() -> Self {

@@ -1,8 +1,14 @@
 //! Compiles each module once, or loads it from the cache.
 
-use std::sync::{Arc, Weak};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
-use haptic_model::{Digest, traits::PluginFailureKind};
+use haptic_model::{
+    Digest,
+    traits::{PluginBacktrace, PluginFailureKind},
+};
 use parking_lot::Mutex;
 use wasmtime::{Engine, component::Component};
 
@@ -13,6 +19,7 @@ use crate::{
     limits::Limits,
     load::{LoadErrorReason, PluginHost},
     report::printable,
+    rule_set,
     totals::Origin,
 };
 
@@ -38,7 +45,21 @@ impl PluginHost {
                 .is_some_and(|cache| cache.image_path(&Digest::compute(bytes)).is_file())
     }
 
-    pub(crate) fn component(&self, digest: Digest, bytes: &[u8]) -> Result<(Arc<Component>, Origin), LoadErrorReason> {
+    /// Returns the code of a module, or that of the interpreter for a rule set.
+    pub(crate) fn component(
+        &self,
+        digest: Digest,
+        bytes: &[u8],
+        compile_time: Option<Duration>,
+    ) -> Result<(Arc<Component>, Origin), LoadErrorReason> {
+        if rule_set::is_rule_set(bytes) {
+            let mut embedded = self.embedded.iter();
+            let interpreter = embedded.find(|embedded| embedded.name == rule_set::INTERPRETER);
+            let missing = || LoadErrorReason::Rules(format!("`{}` is not built in", rule_set::INTERPRETER));
+            let module = interpreter.ok_or_else(missing)?.module;
+            return self.component(Digest::compute(module), module, compile_time);
+        }
+
         let slot = {
             let mut compiled = self.compiled.lock();
             // Keep slots that another load has acquired, or whose component is still in use.
@@ -57,7 +78,7 @@ impl PluginHost {
         let (component, origin) = match cached {
             Some(component) => (component, Origin::Cache),
             None => {
-                let (component, image) = compile(&self.engine, &self.compiler, bytes)?;
+                let (component, image) = compile(&self.engine, &self.compiler, bytes, compile_time)?;
                 if let Some(cache) = &self.cache {
                     cache.put(&digest, &image);
                 }
@@ -85,9 +106,10 @@ pub(crate) fn compile(
     engine: &Engine,
     compiler: &Compiler,
     bytes: &[u8],
+    compile_time: Option<Duration>,
 ) -> Result<(Component, Vec<u8>), LoadErrorReason> {
     check_before_compiling(bytes)?;
-    let image = compiler.image(engine, bytes).map_err(|none| match none {
+    let image = compiler.image(bytes, compile_time).map_err(|none| match none {
         // The parser's message for this is a dump of bytes.
         CompileError::Rejected(_) if !bytes.starts_with(b"\0asm") => {
             LoadErrorReason::NotAComponent(wasmtime::Error::msg("it is not a WebAssembly file"))
@@ -131,7 +153,7 @@ pub(crate) fn classify_pool_error(reason: LoadErrorReason, limits: Limits) -> Lo
     if !words.contains("pooling allocator") || !words.contains("exceeds") {
         return reason;
     }
-    LoadErrorReason::Start(if words.contains("minimum") {
+    let kind = if words.contains("minimum") {
         PluginFailureKind::MemoryLimit {
             limit_bytes: limits.memory_bytes,
         }
@@ -139,5 +161,6 @@ pub(crate) fn classify_pool_error(reason: LoadErrorReason, limits: Limits) -> Lo
         PluginFailureKind::PartsLimit {
             message: printable(&words, MAX_MESSAGE_BYTES),
         }
-    })
+    };
+    LoadErrorReason::Start(kind, PluginBacktrace::default())
 }

@@ -40,7 +40,7 @@ pub(crate) fn engine() -> wasmtime::Result<Engine> {
     })
 }
 
-/// Creates an engine without a pool, for compiling and for long-lived instances. Its images are compatible with
+/// Creates an engine without a pool, for long-lived instances. Its images are compatible with
 /// [`engine`]. Each memory reserves 4 GiB of address space, so 47 address bits suffice for about 30,000.
 pub(crate) fn on_demand_engine() -> wasmtime::Result<Engine> {
     Engine::new(&config())

@@ -1,10 +1,10 @@
 //! Classifies runtime errors by the limit or rule that was violated.
 
-use haptic_model::traits::PluginFailureKind;
+use haptic_model::traits::{PluginBacktrace, PluginFailureKind};
 use wasmtime::{Store, Trap, component::ResourceTableError};
 use wasmtime_wasi::I32Exit;
 
-use crate::{call::Call, limits::MAX_HANDLES};
+use crate::{backtrace, call::Call, limits::MAX_HANDLES};
 
 /// Maximum length of a trap message.
 const MAX_TRAP_BYTES: usize = 400;
@@ -15,10 +15,24 @@ const MAX_TRAP_BYTES: usize = 400;
 pub(crate) enum AbortReason {
     Timeout,
     Input { bytes: u64 },
+    Network,
 }
 
-/// Determines which limit or rule caused `error`.
-pub(crate) fn classify(store: &Store<Call>, error: &wasmtime::Error) -> PluginFailureKind {
+/// The reason that a call has no result.
+pub(crate) struct CallFailure {
+    pub(crate) kind: PluginFailureKind,
+    pub(crate) backtrace: PluginBacktrace,
+}
+
+/// Determines which limit or rule caused `error`, and where the guest was.
+pub(crate) fn classify(store: &Store<Call>, error: &wasmtime::Error) -> CallFailure {
+    CallFailure {
+        kind: kind(store, error),
+        backtrace: backtrace::from_error(error),
+    }
+}
+
+fn kind(store: &Store<Call>, error: &wasmtime::Error) -> PluginFailureKind {
     let call = store.data();
     match call.aborted {
         Some(AbortReason::Timeout) => return timeout(call),
@@ -26,6 +40,11 @@ pub(crate) fn classify(store: &Store<Call>, error: &wasmtime::Error) -> PluginFa
             return PluginFailureKind::InputLimit {
                 limit_bytes: call.limits.input_bytes,
                 bytes,
+            };
+        }
+        Some(reason @ AbortReason::Network) => {
+            return PluginFailureKind::Trap {
+                message: reason.as_str().to_owned(),
             };
         }
         None => {}
@@ -91,6 +110,17 @@ fn explain(call: &Call, trap: &str) -> String {
     crate::report::printable(&text, MAX_TRAP_BYTES)
 }
 
+// === impl CallFailure ===
+
+impl From<PluginFailureKind> for CallFailure {
+    fn from(kind: PluginFailureKind) -> Self {
+        Self {
+            kind,
+            backtrace: PluginBacktrace::default(),
+        }
+    }
+}
+
 // === impl AbortReason ===
 
 impl AbortReason {
@@ -98,6 +128,7 @@ impl AbortReason {
         match self {
             Self::Timeout => "the call exceeded its deadline",
             Self::Input { .. } => "the call read more than its input limit",
+            Self::Network => "WASI's sockets and HTTP are denied; a request handler can use `haptic:plugin/http`",
         }
     }
 }

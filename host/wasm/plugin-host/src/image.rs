@@ -5,6 +5,7 @@ use wasmtime::{Engine, component::Component};
 /// A module in the binary, with the image that `haptic-precompile` has made of it.
 #[derive(Clone, Copy)]
 pub struct EmbeddedModule {
+    pub name: &'static str,
     pub module: &'static [u8],
     /// Compressed with Zstandard.
     pub image: &'static [u8],
@@ -12,6 +13,14 @@ pub struct EmbeddedModule {
 
 /// An image known to come from haptic's compiler.
 pub(crate) struct TrustedImage<'a>(&'a [u8]);
+
+// === impl EmbeddedModule ===
+
+impl std::fmt::Debug for EmbeddedModule {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name)
+    }
+}
 
 // === impl TrustedImage ===
 

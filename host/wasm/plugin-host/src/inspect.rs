@@ -12,7 +12,7 @@ use crate::{
     component::compile,
     engine::engine,
     load::{LoadErrorReason, PluginHost},
-    v1, wasi,
+    network, v1, wasi,
 };
 
 /// The metadata, imports and exports of a component.
@@ -48,7 +48,7 @@ pub(crate) struct ComponentShape {
 /// [`crate::PluginHost::load`].
 pub fn inspect(bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
     let engine = engine().map_err(LoadErrorReason::Runtime)?;
-    let (component, _) = compile(&engine, &Compiler::InProcess, bytes)?;
+    let (component, _) = compile(&engine, &Compiler::InProcess, bytes, None)?;
     Ok(Inspection::new(
         bytes,
         ComponentShape::from_component(&component, &engine),
@@ -60,7 +60,7 @@ pub fn inspect(bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
 impl PluginHost {
     /// Like [`inspect`], but reuses a module that is already loaded or cached.
     pub fn inspect(&self, bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
-        let (component, _) = self.component(Digest::compute(bytes), bytes)?;
+        let (component, _) = self.component(Digest::compute(bytes), bytes, None)?;
         Ok(Inspection::new(
             bytes,
             ComponentShape::from_component(&component, &self.engine),
@@ -115,6 +115,9 @@ impl ComponentShape {
         let mut exports = Vec::new();
         let mut functions = Vec::new();
         for (name, item) in ty.exports(engine) {
+            if name.starts_with(haptic_wasm_engine::snapshot::PREFIX) {
+                continue;
+            }
             exports.push(name.to_owned());
             if let ComponentItem::ComponentInstance(instance) = item.ty
                 && name.starts_with(v1::PACKAGE)
@@ -161,7 +164,7 @@ impl ComponentShape {
     pub(crate) fn forbidden_imports(&self) -> Vec<String> {
         self.imports
             .iter()
-            .filter(|name| !offered(name) && !is_offered_wasi(name))
+            .filter(|name| !offered(name) && !is_offered_wasi(name) && !network::is_denied(name))
             .cloned()
             .collect()
     }

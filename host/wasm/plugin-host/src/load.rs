@@ -1,10 +1,15 @@
 //! Loads a module's bytes into a callable plugin.
 
-use std::{collections::HashMap, path::PathBuf, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeMap, HashMap},
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use haptic_model::{
     Digest,
-    traits::{Contract, FailurePolicy, FilterDeclaration, PluginFailureKind},
+    traits::{Contract, FailurePolicy, FilterDeclaration, PluginBacktrace, PluginFailureKind},
 };
 use parking_lot::Mutex;
 use thiserror::Error;
@@ -19,15 +24,20 @@ use crate::{
     compile_cost::TooCostly,
     compiler::{CompileFailure, Compiler},
     component::{CompiledOnce, classify_pool_error},
+    config_view,
     engine::engine,
-    failure::classify,
+    failure::{CallFailure, classify},
     image::EmbeddedModule,
     inspect::{ComponentShape, generation},
+    last_failure::LastFailure,
     limits::Limits,
     metrics::PluginMetrics,
+    network,
     plugin::{Exports, LoadedPlugin},
     report::printable,
     request::{abi::HandlerIndices, grants},
+    rule_set,
+    snapshot::{Accessors, Snapshot},
     stack,
     ticker::Ticker,
     totals::{AllTotals, Origin, Totals},
@@ -71,6 +81,8 @@ pub struct PluginSettings {
     pub limits: Limits,
     pub failure_policy: FailurePolicy,
     pub purity: Purity,
+    /// Replaces the compiler's limit on CPU time.
+    pub compile_time: Option<Duration>,
 }
 
 /// The imports that a plugin is allowed.
@@ -137,8 +149,10 @@ pub enum LoadErrorReason {
     Config { message: String },
     #[error("invalid filter declaration: {message}")]
     Declaration { message: String },
-    #[error("during startup, the plugin {0}")]
-    Start(PluginFailureKind),
+    #[error("the rules of the module cannot be used: {0}")]
+    Rules(String),
+    #[error("during startup, the plugin {0}{1}")]
+    Start(PluginFailureKind, PluginBacktrace),
     #[error("this process may not reserve the 4 GiB of address space that each plugin instance needs")]
     AddressSpace,
     #[error("the wasm runtime failed to start: {0}")]
@@ -185,6 +199,11 @@ impl PluginHost {
         PluginMetrics(self.totals.clone())
     }
 
+    /// Returns where the plugins of a name record their last failure.
+    pub fn last_failure(&self, name: &Arc<str>) -> LastFailure {
+        self.totals.for_plugin(name).last_failure.clone()
+    }
+
     /// Verifies, compiles and links a plugin, then test-configures each contract under its limits, so that most
     /// problems surface before the first request.
     ///
@@ -216,28 +235,30 @@ impl PluginHost {
         let digest = verify(bytes, expected)?;
         let name = &totals.name;
         let (component, origin) = self
-            .component(digest, bytes)
+            .component(digest, bytes, settings.compile_time)
             .map_err(|reason| classify_pool_error(reason, settings.limits))?;
         let compile_time = started.elapsed();
         let shape = ComponentShape::from_component(&component, &self.engine);
         check_shape(&shape, settings.purity)?;
-        let pre = self.linker.instantiate_pre(&component).map_err(LoadErrorReason::Type)?;
+        let pre = network::link(&self.linker, &component).map_err(LoadErrorReason::Type)?;
         let exports = Exports::find(&pre, &shape).map_err(LoadErrorReason::Type)?;
-        let config = match &settings.config {
-            serde_json::Value::Null => "{}".to_owned(),
-            config => config.to_string(),
-        };
+
         let mut plugin = LoadedPlugin {
             name: Arc::clone(name),
             digest,
             generation: printable(shape.generation().unwrap_or_default(), MAX_NAME_BYTES),
-            config,
+            config: guest_config(bytes, &settings.config)?,
+            operator_config: settings.config.clone(),
+            version: version(bytes),
+            reads_config_view: config_view::is_requested(bytes),
             limits: settings.limits,
             failure_policy: settings.failure_policy,
             engine: self.engine.clone(),
             ticker: self.ticker.clone(),
             pre,
             exports,
+            accessors: Accessors::find(&component),
+            snapshots: BTreeMap::new(),
             filters: Vec::new(),
             compile_time,
             load_time: compile_time,
@@ -247,9 +268,11 @@ impl PluginHost {
             component,
         };
         for contract in plugin.contracts() {
-            let filters = trial_run(&plugin, contract)?;
+            let Trial { filters, snapshot } = trial_run(&plugin, contract)?;
             plugin.filters.extend(filters);
+            plugin.snapshots.extend(snapshot.map(|snapshot| (contract, snapshot)));
         }
+
         plugin.load_time = started.elapsed();
         totals.loaded(origin, compile_time, plugin.load_time);
         tracing::info!(
@@ -269,7 +292,23 @@ pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Call>> {
     Ok(linker)
 }
 
-pub(crate) fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, LoadErrorReason> {
+/// Returns the JSON text that `configure` gets.
+fn guest_config(module: &[u8], config: &serde_json::Value) -> Result<String, LoadErrorReason> {
+    let empty = serde_json::json!({});
+    let config = if config.is_null() { &empty } else { config };
+    Ok(match rule_set::read(module).map_err(LoadErrorReason::Rules)? {
+        Some(rules) => rule_set::with_config(rules, config).to_string(),
+        None => config.to_string(),
+    })
+}
+
+fn version(module: &[u8]) -> Option<String> {
+    let version = haptic_wasm_engine::sections::find_custom(module, "version")?;
+    Some(printable(&String::from_utf8_lossy(version), MAX_NAME_BYTES))
+}
+
+/// Checks the size of a module and its pin, and returns its digest.
+pub fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, LoadErrorReason> {
     if bytes.len() > MAX_MODULE_BYTES {
         return Err(LoadErrorReason::TooLarge {
             bytes: bytes.len(),
@@ -308,50 +347,43 @@ pub(crate) fn check_shape(shape: &ComponentShape, purity: Purity) -> Result<(), 
     Ok(())
 }
 
-/// Instantiates and configures the plugin as a real call would, and returns its filter declarations. A request
-/// handler is only instantiated, because its `configure` needs a policy's settings.
-pub(crate) fn trial_run(plugin: &LoadedPlugin, contract: Contract) -> Result<Vec<FilterDeclaration>, LoadErrorReason> {
+/// What the first instance of a contract has shown.
+struct Trial {
+    filters: Vec<FilterDeclaration>,
+    snapshot: Option<Snapshot>,
+}
+
+/// Instantiates and configures the plugin as a real call would.
+fn trial_run(plugin: &LoadedPlugin, contract: Contract) -> Result<Trial, LoadErrorReason> {
     let _in_flight = plugin.ticker.enter();
     let mut store = plugin.store();
-    let Exports {
-        auxiliary_file,
-        rendered_output,
-        template_filters,
-        request,
-    } = &plugin.exports;
-    let result = stack::with_guest_stack(|| {
-        let instance = plugin.pre.instantiate(&mut store)?;
-        let config = plugin.config.as_str();
-        if let (Contract::Request, Some(indices)) = (contract, request) {
-            indices.check(&mut store, &instance)?;
-            return Ok((Ok(()), Vec::new()));
+    let result: wasmtime::Result<_> = stack::with_guest_stack(|| {
+        let instance = match plugin.start(&mut store, contract)? {
+            Ok(instance) => instance,
+            Err(message) => return Ok(Err(message)),
+        };
+        let snapshot = Snapshot::take(plugin, &mut store, instance)?;
+
+        let mut declared = Vec::new();
+        if let (Contract::TemplateFilter, Some(indices)) = (contract, &plugin.exports.template_filters) {
+            declared = indices.load(&mut store, &instance)?.call_declarations(&mut store)?;
         }
-        match (contract, auxiliary_file, rendered_output, template_filters) {
-            (Contract::AuxiliaryFile, Some(indices), _, _) => {
-                let guest = indices.load(&mut store, &instance)?;
-                Ok((guest.call_configure(&mut store, config)?, Vec::new()))
-            }
-            (Contract::RenderedOutput, _, Some(indices), _) => {
-                let guest = indices.load(&mut store, &instance)?;
-                Ok((guest.call_configure(&mut store, config)?, Vec::new()))
-            }
-            (Contract::TemplateFilter, _, _, Some(indices)) => {
-                let guest = indices.load(&mut store, &instance)?;
-                match guest.call_configure(&mut store, config)? {
-                    Ok(()) => Ok((Ok(()), guest.call_declarations(&mut store)?)),
-                    rejected => Ok((rejected, Vec::new())),
-                }
-            }
-            _ => unreachable!("every contract of the plugin has an export"),
-        }
+        Ok(Ok((snapshot, declared)))
     });
+
     match result {
         Err(error) if format!("{error:#}").contains("mmap failed to reserve") => Err(LoadErrorReason::AddressSpace),
-        Err(error) => Err(LoadErrorReason::Start(classify(&store, &error))),
-        Ok((Err(message), _)) => Err(LoadErrorReason::Config {
+        Err(error) => {
+            let CallFailure { kind, backtrace } = classify(&store, &error);
+            Err(LoadErrorReason::Start(kind, backtrace))
+        }
+        Ok(Err(message)) => Err(LoadErrorReason::Config {
             message: printable(&message, MAX_MESSAGE_BYTES),
         }),
-        Ok((Ok(()), declared)) => declarations(&plugin.name, declared),
+        Ok(Ok((snapshot, declared))) => Ok(Trial {
+            filters: declarations(&plugin.name, declared)?,
+            snapshot,
+        }),
     }
 }
 
@@ -432,6 +464,7 @@ impl Default for PluginSettings {
             limits: Limits::default(),
             failure_policy: FailurePolicy::default(),
             purity: Purity::default(),
+            compile_time: None,
         }
     }
 }
@@ -456,7 +489,8 @@ impl LoadErrorReason {
             Self::Type(_) => "type",
             Self::Config { .. } => "config",
             Self::Declaration { .. } => "declaration",
-            Self::Start(kind) => kind.reason(),
+            Self::Rules(_) => "rules",
+            Self::Start(kind, _) => kind.reason(),
             Self::AddressSpace | Self::Runtime(_) => "runtime",
         }
     }

@@ -1,11 +1,11 @@
 //! A loaded plugin.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use haptic_model::{
     CompiledModule, Digest,
-    traits::{Contract, FailurePolicy, FilterDeclaration, PluginCounter, PluginFailure, PluginFailureKind},
+    traits::{Contract, FailurePolicy, FilterDeclaration, PluginCounter, PluginFailure},
 };
 use wasmtime::{
     Engine, Store,
@@ -14,8 +14,10 @@ use wasmtime::{
 
 use crate::{
     call::{self, Call},
+    failure::CallFailure,
     limits::Limits,
     request::abi::HandlerIndices,
+    snapshot::{Accessors, Snapshot},
     ticker::Ticker,
     totals::{AllTotals, HasVerdict, Totals},
     v1,
@@ -28,12 +30,18 @@ pub struct LoadedPlugin {
     pub(crate) generation: String,
     /// The JSON text passed to the guest.
     pub(crate) config: String,
+    /// Unlike `config`, it does not have the rules of a rule set.
+    pub(crate) operator_config: serde_json::Value,
+    pub(crate) version: Option<String>,
+    pub(crate) reads_config_view: bool,
     pub(crate) limits: Limits,
     pub(crate) failure_policy: FailurePolicy,
     pub(crate) engine: Engine,
     pub(crate) ticker: Ticker,
     pub(crate) pre: InstancePre<Call>,
     pub(crate) exports: Exports,
+    pub(crate) accessors: Option<Accessors>,
+    pub(crate) snapshots: BTreeMap<Contract, Snapshot>,
     pub(crate) filters: Vec<FilterDeclaration>,
     pub(crate) compile_time: Duration,
     pub(crate) load_time: Duration,
@@ -70,6 +78,16 @@ impl LoadedPlugin {
     /// Returns the `haptic:plugin` generation that the plugin targets.
     pub fn generation(&self) -> &str {
         &self.generation
+    }
+
+    /// Returns the version that the module states.
+    pub fn version(&self) -> Option<&str> {
+        self.version.as_deref()
+    }
+
+    /// Returns whether the instances of a contract start from a snapshot, instead of running `configure`.
+    pub fn has_snapshot(&self, contract: Contract) -> bool {
+        self.snapshots.contains_key(&contract)
     }
 
     /// Returns the JSON text that the plugin gets as its config.
@@ -141,16 +159,19 @@ impl LoadedPlugin {
         &self,
         contract: Contract,
         elapsed: Duration,
-        outcome: Result<T, PluginFailureKind>,
+        outcome: Result<T, CallFailure>,
     ) -> Result<T, PluginFailure> {
-        self.totals.count(contract, elapsed, &outcome);
-        outcome.map_err(|kind| {
+        let verdict = outcome.as_ref().map_err(|failure| &failure.kind);
+        self.totals.count(contract, elapsed, verdict);
+
+        outcome.map_err(|CallFailure { kind, backtrace }| {
             if self.totals.may_log_failure() {
-                tracing::warn!(plugin = %self.name, failure = %kind, "plugin failed");
+                tracing::warn!(plugin = %self.name, failure = %format_args!("{kind}{backtrace}"), "plugin failed");
             }
             PluginFailure {
                 plugin: Arc::clone(&self.name),
                 kind,
+                backtrace,
             }
         })
     }

@@ -6,15 +6,16 @@ use std::{
 };
 
 use haptic_model::traits::{
-    Contract, Diagnostic, FilterCall, FilterError, FilterSession, PluginFailureKind, PluginReport,
+    Contract, Diagnostic, FilterCall, FilterError, FilterSession, PluginFailure, PluginFailureKind, PluginReport,
 };
 
 use crate::{
+    last_failure::FailedInput,
     limits::Limits,
-    load,
     plugin::LoadedPlugin,
     report::validate_report,
     session::{self, Instance},
+    stack,
     v1::types::{self, Finding},
     validate::{self, ValidatorRequest},
 };
@@ -67,25 +68,31 @@ impl LoadedPlugin {
         let elapsed = started.elapsed();
         let raw = guest_result.as_ref().ok().map(RawReport::from);
         let outcome = guest_result.and_then(|report| {
-            validate_report(report, &request.files()).map_err(|message| PluginFailureKind::Contract { message })
+            validate_report(report, &request.files()).map_err(|message| PluginFailureKind::Contract { message }.into())
         });
         let call = store.data();
         let memory_bytes = call.limiter.held();
         let input_bytes = call.input_read;
+
+        let report = validate::report(self, request, elapsed, outcome);
+        if let Some(failure) = report.failure.as_ref().filter(|failure| is_unhandled(failure)) {
+            self.record_failure(failure, FailedInput::from_request(request, Arc::default()));
+        }
         ProbeResult {
-            report: validate::report(self, request, elapsed, outcome),
+            report,
             raw,
             memory_bytes,
             input_bytes,
         }
     }
 
-    /// Measures the fixed overhead of a call: instantiating, configuring and dropping the plugin. Returns `None` if the
+    /// Measures the fixed overhead of a call: starting an instance and dropping it. Returns `None` if the
     /// plugin does not export `contract` or fails.
     pub fn try_start(&self, contract: Contract) -> Option<Duration> {
         let started = Instant::now();
-        let exported = self.contracts().contains(&contract);
-        (exported && load::trial_run(self, contract).is_ok()).then(|| started.elapsed())
+        let _in_flight = self.ticker.enter();
+        stack::with_guest_stack(|| self.start(&mut self.store(), contract).ok()?.ok())?;
+        Some(started.elapsed())
     }
 
     /// Returns direct access to the plugin's filters, or `None` if it exports none.
@@ -96,6 +103,11 @@ impl LoadedPlugin {
             instance: None,
         })
     }
+}
+
+/// The checks allow a plugin to return an error for their malformed inputs, so only other failures are recorded.
+fn is_unhandled(failure: &PluginFailure) -> bool {
+    !matches!(failure.kind, PluginFailureKind::Reported { .. })
 }
 
 // === impl DirectFilters ===
@@ -117,10 +129,14 @@ impl DirectFilters {
     pub fn call_within(&mut self, call: FilterCall<'_>, timeout: Duration) -> Result<String, FilterError> {
         let started = Instant::now();
         let outcome = session::apply(&mut self.instance, &self.plugin, call, started, timeout);
-        let result = self
-            .plugin
-            .count(Contract::TemplateFilter, started.elapsed(), outcome)?;
-        result.map_err(|message| FilterError::Rejected {
+        let result = self.plugin.count(Contract::TemplateFilter, started.elapsed(), outcome);
+        if let Err(failure) = &result
+            && is_unhandled(failure)
+        {
+            self.plugin.record_failure(failure, FailedInput::from_filter_call(call));
+        }
+
+        result?.map_err(|message| FilterError::Rejected {
             filter: call.filter.to_owned(),
             message,
         })

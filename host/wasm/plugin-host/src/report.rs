@@ -42,7 +42,7 @@ pub(crate) fn validate_report(report: Report, files: &BTreeMap<&str, &Content>) 
 
 /// Sanitizes plugin text for one line of a log, status or terminal. Replaces control characters with spaces, and
 /// truncates to `max_bytes` with `…`.
-pub(crate) fn printable(text: &str, max_bytes: usize) -> String {
+pub fn printable(text: &str, max_bytes: usize) -> String {
     let mut out = String::with_capacity(text.len().min(max_bytes));
     for character in text.trim().chars() {
         if out.len() + character.len_utf8() > max_bytes {

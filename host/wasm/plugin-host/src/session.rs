@@ -13,7 +13,8 @@ use wasmtime::Store;
 use crate::{
     call::{self, Call},
     canonical,
-    failure::classify,
+    failure::{CallFailure, classify},
+    last_failure::FailedInput,
     limits::Limits,
     plugin::LoadedPlugin,
     report::printable,
@@ -90,7 +91,9 @@ fn run(
     }
     let started = Instant::now();
     let outcome = apply(&mut instances[*slot], plugin, call, started, plugin.limits.timeout);
-    plugin.count(Contract::TemplateFilter, started.elapsed(), outcome)
+    plugin
+        .count(Contract::TemplateFilter, started.elapsed(), outcome)
+        .inspect_err(|failure| plugin.record_failure(failure, FailedInput::from_filter_call(call)))
 }
 
 /// Calls the instance in `slot`, creating it if necessary. The deadline is `timeout` after `started`.
@@ -103,11 +106,11 @@ pub(crate) fn apply(
     call: FilterCall<'_>,
     started: Instant,
     timeout: Duration,
-) -> Result<Result<String, String>, PluginFailureKind> {
+) -> Result<Result<String, String>, CallFailure> {
     let limit_bytes = plugin.limits.input_bytes;
     let bytes = arguments(call).map(str::len).sum::<usize>() as u64;
     let outcome = if bytes > limit_bytes {
-        Err(PluginFailureKind::InputLimit { limit_bytes, bytes })
+        Err(PluginFailureKind::InputLimit { limit_bytes, bytes }.into())
     } else {
         match slot {
             Some(instance) => {
@@ -135,10 +138,15 @@ fn arguments(call: FilterCall<'_>) -> impl Iterator<Item = &str> {
         .chain(named)
 }
 
+fn reported(message: &str) -> CallFailure {
+    let message = printable(message, MAX_MESSAGE_BYTES);
+    PluginFailureKind::Reported { message }.into()
+}
+
 // === impl Instance ===
 
 impl Instance {
-    fn new(plugin: &LoadedPlugin, timeout: Duration) -> Result<Self, PluginFailureKind> {
+    fn new(plugin: &LoadedPlugin, timeout: Duration) -> Result<Self, CallFailure> {
         let in_flight = plugin.ticker.enter();
         let mut store = plugin.store_within(Limits {
             timeout,
@@ -149,17 +157,14 @@ impl Instance {
             .template_filters
             .as_ref()
             .expect("only plugins with filters are in the index");
-        let started = stack::with_guest_stack(|| {
-            let instance = plugin.pre.instantiate(&mut store)?;
-            let guest = indices.load(&mut store, &instance)?;
-            Ok((guest.call_configure(&mut store, &plugin.config)?, guest))
+        let started = stack::with_guest_stack(|| match plugin.start(&mut store, Contract::TemplateFilter)? {
+            Ok(instance) => indices.load(&mut store, &instance).map(Ok),
+            Err(message) => Ok(Err(message)),
         });
         match started {
             Err(error) => Err(classify(&store, &error)),
-            Ok((Err(message), _)) => Err(PluginFailureKind::Reported {
-                message: printable(&message, MAX_MESSAGE_BYTES),
-            }),
-            Ok((Ok(()), guest)) => Ok(Self {
+            Ok(Err(message)) => Err(reported(&message)),
+            Ok(Ok(guest)) => Ok(Self {
                 store,
                 guest,
                 _in_flight: in_flight,
@@ -167,7 +172,7 @@ impl Instance {
         }
     }
 
-    fn invoke(&mut self, call: FilterCall<'_>) -> Result<Result<String, String>, PluginFailureKind> {
+    fn invoke(&mut self, call: FilterCall<'_>) -> Result<Result<String, String>, CallFailure> {
         let Self { store, guest, .. } = self;
         let result = stack::with_guest_stack(|| {
             guest.call_call(&mut *store, call.filter, call.value, call.positional, call.named)
@@ -180,13 +185,11 @@ impl Instance {
                     call.filter,
                     printable(&json, 60)
                 );
-                Err(PluginFailureKind::Contract { message })
+                Err(PluginFailureKind::Contract { message }.into())
             }
             Ok(Ok(json)) => Ok(Ok(json)),
             Ok(Err(GuestError::Refused(message))) => Ok(Err(printable(&message, MAX_MESSAGE_BYTES))),
-            Ok(Err(GuestError::Failed(message))) => Err(PluginFailureKind::Reported {
-                message: printable(&message, MAX_MESSAGE_BYTES),
-            }),
+            Ok(Err(GuestError::Failed(message))) => Err(reported(&message)),
         }
     }
 }

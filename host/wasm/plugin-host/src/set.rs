@@ -22,7 +22,7 @@ use crate::{
     globs::Globs,
     plugin::LoadedPlugin,
     session::{FilterEntry, FilterIndex, Session},
-    validate::{ValidatorRequest, run_validator},
+    validate::ValidatorRequest,
 };
 
 /// Maximum concurrent calls per validation pass, regardless of the number of cores.
@@ -107,6 +107,7 @@ struct ValidatorCall<'a> {
     plugin: &'a LoadedPlugin,
     request: ValidatorRequest<'a>,
     is_audit: bool,
+    secret_texts: Arc<[Arc<str>]>,
 }
 
 // === impl PluginSet ===
@@ -235,6 +236,7 @@ impl OutputValidators for PluginSet {
                         plugin: &scoped.plugin,
                         request,
                         is_audit: entry.modes.default == Enforcement::Audit,
+                        secret_texts: secret_texts(files),
                     });
                 }
             }
@@ -261,6 +263,7 @@ impl OutputValidators for PluginSet {
                 plugin: &scoped.plugin,
                 request: ValidatorRequest::RenderedOutput { files, now },
                 is_audit,
+                secret_texts: secret_texts(files),
             });
         }
         validate_all(&calls)
@@ -332,11 +335,18 @@ impl CompiledScope {
     }
 }
 
+/// Returns the texts that a render has taken from Secrets. Only some of its files list them.
+fn secret_texts(files: &FileSet) -> Arc<[Arc<str>]> {
+    files
+        .get(CONFIG_PATH)
+        .map_or_default(|config| Arc::clone(&config.secret_texts))
+}
+
 // === impl ValidatorCall ===
 
 impl ValidatorCall<'_> {
     fn run(&self) -> PluginReport {
-        let mut report = run_validator(self.plugin, &self.request);
+        let mut report = self.plugin.validate_render(&self.request, &self.secret_texts);
         if self.is_audit {
             report.failure_policy = FailurePolicy::Ignore;
         }

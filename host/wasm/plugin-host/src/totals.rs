@@ -15,6 +15,7 @@ use haptic_model::traits::{Contract, PluginCounter, PluginFailureKind};
 use parking_lot::Mutex;
 
 use crate::{
+    last_failure::LastFailure,
     rate_limit::{DroppedLogs, TokenBucket},
     report::ValidatedReport,
 };
@@ -66,6 +67,7 @@ pub(crate) const CONTRACTS: [Contract; 4] = [
 /// reload.
 pub(crate) struct Totals {
     pub(crate) name: Arc<str>,
+    pub(crate) last_failure: LastFailure,
     contracts: [ContractTotals; CONTRACTS.len()],
     loads: [AtomicU64; Origin::ALL.len()],
     load_failures: Mutex<BTreeMap<&'static str, u64>>,
@@ -144,6 +146,7 @@ impl Totals {
     pub(crate) fn new(name: Arc<str>) -> Self {
         Self {
             name,
+            last_failure: LastFailure::default(),
             contracts: Default::default(),
             loads: Default::default(),
             load_failures: Mutex::default(),
@@ -160,7 +163,7 @@ impl Totals {
         &self,
         contract: Contract,
         elapsed: Duration,
-        outcome: &Result<T, PluginFailureKind>,
+        outcome: Result<&T, &PluginFailureKind>,
     ) {
         let totals = self.contract(contract);
         let verdict = match outcome {
@@ -381,11 +384,15 @@ mod tests {
     #[test]
     fn counts_by_contract_verdict_and_reason() {
         let totals = Totals::new("p".into());
-        totals.count(Contract::TemplateFilter, Duration::from_nanos(999), &outcome(Ok("1")));
+        totals.count(
+            Contract::TemplateFilter,
+            Duration::from_nanos(999),
+            outcome(Ok("1")).as_ref(),
+        );
         totals.count(
             Contract::TemplateFilter,
             Duration::from_hours(1),
-            &outcome(Err(PluginFailureKind::StackLimit)),
+            outcome(Err(PluginFailureKind::StackLimit)).as_ref(),
         );
         let filters = totals.contract(Contract::TemplateFilter);
         assert_eq!(

@@ -1,7 +1,9 @@
 //! Validator calls. Each creates a fresh instance, configures it, calls it once and drops it.
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -13,7 +15,9 @@ use wasmtime::{Store, component::Resource};
 
 use crate::{
     call::{self, Call},
-    failure::classify,
+    config_view,
+    failure::{CallFailure, classify},
+    last_failure::FailedInput,
     plugin::LoadedPlugin,
     report::{ValidatedReport, printable, validate_report},
     stack,
@@ -39,19 +43,28 @@ pub enum ValidatorRequest<'a> {
     RenderedOutput { files: &'a FileSet, now: Now },
 }
 
-/// Calls `plugin` and validates its report against the contract.
-pub(crate) fn run_validator(plugin: &LoadedPlugin, request: &ValidatorRequest<'_>) -> PluginReport {
-    let started = Instant::now();
-    let outcome = call_and_validate(plugin, request);
-    report(plugin, request, started.elapsed(), outcome)
-}
-
 // === impl LoadedPlugin ===
 
 impl LoadedPlugin {
     /// Calls a validator in a fresh instance. Blocks until it returns or hits a limit.
     pub fn validate(&self, request: &ValidatorRequest<'_>) -> PluginReport {
-        run_validator(self, request)
+        self.validate_render(request, &Arc::default())
+    }
+
+    /// Calls a validator with a part of a render, which has taken `secret_texts` from Secrets.
+    pub(crate) fn validate_render(
+        &self,
+        request: &ValidatorRequest<'_>,
+        secret_texts: &Arc<[Arc<str>]>,
+    ) -> PluginReport {
+        let started = Instant::now();
+        let outcome = call_and_validate(self, request);
+        let report = report(self, request, started.elapsed(), outcome);
+
+        if let Some(failure) = &report.failure {
+            self.record_failure(failure, FailedInput::from_request(request, Arc::clone(secret_texts)));
+        }
+        report
     }
 }
 
@@ -60,7 +73,7 @@ pub(crate) fn report(
     plugin: &LoadedPlugin,
     request: &ValidatorRequest<'_>,
     elapsed: Duration,
-    outcome: Result<ValidatedReport, PluginFailureKind>,
+    outcome: Result<ValidatedReport, CallFailure>,
 ) -> PluginReport {
     let (validated, failure) = match plugin.count(request.contract(), elapsed, outcome) {
         Ok(validated) => (validated, None),
@@ -84,14 +97,11 @@ pub(crate) fn report(
     }
 }
 
-fn call_and_validate(
-    plugin: &LoadedPlugin,
-    request: &ValidatorRequest<'_>,
-) -> Result<ValidatedReport, PluginFailureKind> {
+fn call_and_validate(plugin: &LoadedPlugin, request: &ValidatorRequest<'_>) -> Result<ValidatedReport, CallFailure> {
     let _in_flight = plugin.ticker.enter();
     let mut store = plugin.store();
     let report = guest_report(plugin, &mut store, request)?;
-    validate_report(report, &request.files()).map_err(|message| PluginFailureKind::Contract { message })
+    validate_report(report, &request.files()).map_err(|message| PluginFailureKind::Contract { message }.into())
 }
 
 /// Calls the guest in a fresh `store` and returns its unvalidated report.
@@ -99,7 +109,7 @@ pub(crate) fn guest_report(
     plugin: &LoadedPlugin,
     store: &mut Store<Call>,
     request: &ValidatorRequest<'_>,
-) -> Result<Report, PluginFailureKind> {
+) -> Result<Report, CallFailure> {
     let result = stack::with_guest_stack(|| match request {
         ValidatorRequest::AuxiliaryFile { file, data_files, now } => {
             auxiliary_file(plugin, store, file, data_files, *now)
@@ -110,7 +120,8 @@ pub(crate) fn guest_report(
         Err(error) => Err(classify(store, &error)),
         Ok(Err(message)) => Err(PluginFailureKind::Reported {
             message: printable(&message, MAX_ERROR_BYTES),
-        }),
+        }
+        .into()),
         Ok(Ok(report)) => Ok(report),
     }
 }
@@ -128,11 +139,11 @@ fn auxiliary_file(
     let Some(indices) = &plugin.exports.auxiliary_file else {
         return Ok(Err("the plugin does not export `auxiliary-file-validator`".to_owned()));
     };
-    let instance = plugin.pre.instantiate(&mut *store)?;
-    let guest = indices.load(&mut *store, &instance)?;
-    if let Err(message) = guest.call_configure(&mut *store, &plugin.config)? {
-        return Ok(Err(message));
-    }
+    let guest = match plugin.start(store, Contract::AuxiliaryFile)? {
+        Ok(instance) => indices.load(&mut *store, &instance)?,
+        Err(message) => return Ok(Err(message)),
+    };
+
     let file = lend(store, file)?;
     let data_files = data_files
         .iter()
@@ -155,11 +166,20 @@ fn rendered_output(plugin: &LoadedPlugin, store: &mut Store<Call>, files: &FileS
     let Some(config) = files.get(CONFIG_PATH) else {
         return Ok(Err(format!("the rendered files do not include `{CONFIG_PATH}`")));
     };
-    let instance = plugin.pre.instantiate(&mut *store)?;
-    let guest = indices.load(&mut *store, &instance)?;
-    if let Err(message) = guest.call_configure(&mut *store, &plugin.config)? {
-        return Ok(Err(message));
+
+    let mut files = Cow::Borrowed(files);
+    if plugin.reads_config_view {
+        match config_view::add(&files, config) {
+            Ok(extended) => files = Cow::Owned(extended),
+            Err(message) => return Ok(Err(message)),
+        }
+        store.data_mut().restart_deadline();
     }
+
+    let guest = match plugin.start(store, Contract::RenderedOutput)? {
+        Ok(instance) => indices.load(&mut *store, &instance)?,
+        Err(message) => return Ok(Err(message)),
+    };
     let others = files.values().filter(|file| file.path != config.path);
     let others = others.map(|file| lend(store, file)).collect::<wasmtime::Result<_>>()?;
     let config = lend(store, config)?;

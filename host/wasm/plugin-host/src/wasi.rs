@@ -2,8 +2,8 @@
 //!
 //! Most of it is `wasmtime-wasi` with an empty context. Streams and polling are reimplemented, because the synchronous
 //! originals block the thread where an epoch cannot interrupt it. Here, every pollable is ready, every write succeeds
-//! and every read is at EOF. Importing another WASI interface (sockets, http, …) fails the load with an error that
-//! names it.
+//! and every read is at EOF. [`crate::network`] denies sockets and HTTP. Importing another WASI interface fails the load with
+//! an error that names it.
 //!
 //! A request handler reads its data files through haptic's own interface, because pure plugins have no WASI.
 
@@ -21,7 +21,7 @@ use wasmtime_wasi::{
         InputStream, OutputStream, Pollable, StreamError, StreamResult,
         bindings::{cli, clocks, filesystem, random, sync},
     },
-    random::{Deterministic, WasiRandom, WasiRandomView as _},
+    random::{Deterministic, WasiRandom, WasiRandomCtx, WasiRandomView as _},
 };
 use wasmtime_wasi_io::{
     bindings::wasi::io::error,
@@ -112,8 +112,8 @@ pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     streams::add_to_linker::<Call, Io>(linker, |call| NonBlockingIo(&mut call.table))?;
     clocks::wall_clock::add_to_linker::<Call, WasiClocks>(linker, Call::clocks)?;
     clocks::monotonic_clock::add_to_linker::<Call, WasiClocks>(linker, Call::clocks)?;
-    random::random::add_to_linker::<Call, WasiRandom>(linker, Call::random)?;
-    random::insecure::add_to_linker::<Call, WasiRandom>(linker, Call::random)?;
+    random::random::add_to_linker::<Call, WasiRandom>(linker, draw_random)?;
+    random::insecure::add_to_linker::<Call, WasiRandom>(linker, draw_random)?;
     random::insecure_seed::add_to_linker::<Call, WasiRandom>(linker, Call::random)?;
     cli::exit::add_to_linker::<Call, WasiCli>(linker, Call::cli)?;
     cli::environment::add_to_linker::<Call, WasiCli>(linker, Call::cli)?;
@@ -127,6 +127,11 @@ pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     cli::terminal_stderr::add_to_linker::<Call, WasiCli>(linker, Call::cli)?;
     filesystem::preopens::add_to_linker::<Call, WasiFilesystem>(linker, Call::filesystem)?;
     sync::filesystem::types::add_to_linker::<Call, WasiFilesystem>(linker, Call::filesystem)
+}
+
+fn draw_random(call: &mut Call) -> &mut WasiRandomCtx {
+    call.has_drawn_random = true;
+    call.random()
 }
 
 struct Io;
@@ -288,7 +293,8 @@ impl HostMonotonicClock for ManualClock {
     }
 
     fn now(&self) -> u64 {
-        self.0.lock().as_nanos().try_into().unwrap_or(u64::MAX)
+        // Go's runtime does not start at 0.
+        self.0.lock().as_nanos().max(1).try_into().unwrap_or(u64::MAX)
     }
 }
 

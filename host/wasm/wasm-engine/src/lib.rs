@@ -1,7 +1,10 @@
-//! The settings of Wasmtime that determine compiled code. The plugin host and `haptic-precompile` share them, because
-//! an engine loads only images that were compiled with its own settings.
+//! Everything that determines compiled code. The plugin host and `haptic-precompile` share it, because an engine loads
+//! only images that were compiled with its own settings.
 
-use wasmtime::{Config, OptLevel};
+pub mod sections;
+pub mod snapshot;
+
+use wasmtime::{Config, Engine, OptLevel, WasmBacktraceDetails};
 // Only `haptic-precompile` uses it.
 use zstd as _;
 
@@ -16,8 +19,22 @@ pub fn config() -> Config {
         .epoch_interruption(true)
         .max_wasm_stack(MAX_WASM_STACK_BYTES)
         .cranelift_opt_level(OptLevel::Speed)
-        // Address maps are only for backtraces, which are never printed. Omitting them makes images faster to read and
-        // verify.
+        // By default, this depends on an environment variable, which the compiler process does not inherit.
+        .wasm_backtrace_details(WasmBacktraceDetails::Enable)
         .generate_address_map(false);
     config
+}
+
+/// Compiles a component to an image, with the functions that take and restore a [`snapshot`] if it can have one.
+pub fn compile(mut config: Config, component: &[u8]) -> wasmtime::Result<Vec<u8>> {
+    // An address map makes an image slower to read and verify, and only lines in a backtrace need it.
+    config.generate_address_map(has_line_tables(component));
+
+    let instrumented = snapshot::instrument(component);
+    Engine::new(&config)?.precompile_component(instrumented.as_deref().unwrap_or(component))
+}
+
+fn has_line_tables(component: &[u8]) -> bool {
+    let mut modules = sections::read(component).filter(|section| section.id == sections::CORE_MODULE);
+    modules.any(|module| sections::find_custom(module.content, ".debug_line").is_some())
 }

@@ -2,7 +2,7 @@
 
 use std::{env, fs};
 
-use wasmtime::{Engine, Error, Result};
+use wasmtime::{Error, Result};
 
 const COMPRESSION_LEVEL: i32 = 9;
 
@@ -14,7 +14,7 @@ fn main() -> Result<()> {
     let mut config = haptic_wasm_engine::config();
     // With an explicit target, the code uses no optional feature of the builder's CPU.
     config.target(target)?;
-    let code = Engine::new(&config)?.precompile_component(&fs::read(module)?)?;
+    let code = haptic_wasm_engine::compile(config, &fs::read(module)?)?;
 
     Ok(fs::write(image, zstd::encode_all(&code[..], COMPRESSION_LEVEL)?)?)
 }

@@ -43,6 +43,7 @@ impl TemplateFilters for Network {
 }
 
 haptic_plugin_sdk::export! { template_filters: Network }
+haptic_plugin_sdk::schemas! { config: NoConfig }
 
 #[cfg(test)]
 mod tests {

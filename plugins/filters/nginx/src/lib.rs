@@ -36,6 +36,7 @@ impl TemplateFilters for Nginx {
 }
 
 haptic_plugin_sdk::export! { template_filters: Nginx }
+haptic_plugin_sdk::schemas! { config: NoConfig }
 
 fn nginx_snippet(_: &Nginx, value: Value, arguments: Arguments) -> Result<Value, FilterError> {
     let [context, variables] = arguments.bind(["context", "variables"])?;

@@ -8,6 +8,7 @@ mod encoding;
 mod formats;
 
 use haptic_plugin_sdk::{Filter, TemplateFilters};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// The password hashing filters.
@@ -16,7 +17,7 @@ pub struct Password {
 }
 
 /// The plugin's configuration.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// Enables `md5_crypt`. Defaults to false.
@@ -65,6 +66,7 @@ impl TemplateFilters for Password {
 }
 
 haptic_plugin_sdk::export! { template_filters: Password }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {

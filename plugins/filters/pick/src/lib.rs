@@ -51,6 +51,7 @@ impl TemplateFilters for Pick {
 }
 
 haptic_plugin_sdk::export! { template_filters: Pick }
+haptic_plugin_sdk::schemas! { config: NoConfig }
 
 #[cfg(test)]
 mod tests {

@@ -62,6 +62,7 @@ impl TemplateFilters for Semver {
 }
 
 haptic_plugin_sdk::export! { template_filters: Semver }
+haptic_plugin_sdk::schemas! { config: NoConfig }
 
 #[cfg(test)]
 mod tests {

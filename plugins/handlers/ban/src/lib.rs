@@ -11,6 +11,7 @@ use haptic_plugin_sdk::{
     Decision, NoConfig, PluginError, Request, RequestHandler, Response, ResponseHead, count, set_log_field, state,
 };
 use ipnet::IpNet;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// It replaces the client's counter, so a ban needs no room in a full state.
@@ -29,18 +30,24 @@ pub struct Ban {
     lifts: Vec<(IpNet, u32)>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct BanSettings {
+    /// The number of failures that bans a client.
     failures: u32,
+    /// The time within which failures count.
     window: String,
+    /// The length of a ban.
     duration: String,
+    /// The statuses of the responses that count as failures.
     statuses: Vec<u16>,
     exempt: Exemptions,
+    /// A number for each address or network. Changing it lifts the bans of those clients.
     lift: BTreeMap<Network, u32>,
 }
 
 haptic_plugin_sdk::export! { request: Ban }
+haptic_plugin_sdk::schemas! { config: NoConfig, settings: BanSettings }
 
 impl Default for BanSettings {
     fn default() -> Self {

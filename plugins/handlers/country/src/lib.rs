@@ -10,6 +10,7 @@ use exemptions::{Exemptions, is_acme_challenge};
 use haptic_plugin_sdk::{
     Decision, Edits, HeaderEdit, NoConfig, PluginError, Request, RequestHandler, Response, count, set_log_field,
 };
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::{code::CountryCode, database::Database};
@@ -23,16 +24,20 @@ pub struct Country {
     database: Option<Database>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CountrySettings {
+    /// The codes of the only countries that are allowed.
     allow: Option<Vec<String>>,
+    /// The codes of the countries that are denied.
     deny: Vec<String>,
+    /// The header in which the backend gets the code.
     header: String,
     exempt: Exemptions,
 }
 
 haptic_plugin_sdk::export! { request: Country }
+haptic_plugin_sdk::schemas! { config: NoConfig, settings: CountrySettings }
 
 impl Default for CountrySettings {
     fn default() -> Self {

@@ -4,26 +4,31 @@ use std::net::IpAddr;
 
 use haptic_plugin_sdk::Request;
 use ipnet::IpNet;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
 
 /// The clients and paths that a handler never denies.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Exemptions {
+    /// The addresses and networks of clients that are exempt.
     networks: Vec<Network>,
+    /// The prefixes of paths that are exempt.
     paths: Vec<PathPrefix>,
 }
 
 /// A network, or a single address.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
+#[schemars(with = "String")]
 pub struct Network(pub IpNet);
 
 /// A path with everything below it.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
+#[schemars(with = "String")]
 struct PathPrefix(String);
 
 /// Returns whether a request has exactly the form in which a CA fetches an HTTP-01 challenge.

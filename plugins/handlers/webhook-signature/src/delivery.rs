@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use haptic_plugin_sdk::{Level, PluginError, Request, log, state};
 use percent_encoding::percent_decode_str;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 
@@ -27,7 +28,7 @@ pub(crate) enum DeliveryVerdict {
 }
 
 /// The part of the URL that distinguishes webhooks with the same secret. No signature covers `X-GitHub-Delivery`.
-#[derive(Clone, Copy, Default, Deserialize)]
+#[derive(Clone, Copy, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Receiver {
     /// The host and the path.

@@ -10,6 +10,7 @@ use haptic_plugin_sdk::{
     Decision, NoConfig, PluginError, Request, RequestHandler, Response, ResponseHead, count, secret, set_context, state,
 };
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use sha2::Sha256;
 
@@ -27,12 +28,14 @@ pub struct WebhookSignature {
     receiver: Receiver,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SignatureSettings {
+    /// The sender: `github` or `stripe`.
     format: String,
     /// `NAME/KEY` of a granted Secret.
     secret: String,
+    /// The time within which a repeated delivery is rejected.
     window: Option<String>,
     #[serde(default)]
     receiver: Receiver,
@@ -54,6 +57,7 @@ struct Signatures<'a> {
 }
 
 haptic_plugin_sdk::export! { request: WebhookSignature }
+haptic_plugin_sdk::schemas! { config: NoConfig, settings: SignatureSettings }
 
 impl RequestHandler for WebhookSignature {
     type Config = NoConfig;

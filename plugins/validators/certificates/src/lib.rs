@@ -15,6 +15,7 @@ mod signature;
 
 use common::Findings;
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, PluginError, Report};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// The size limit for a file, about ten times the size of the largest CA bundles.
@@ -26,7 +27,7 @@ pub struct Certificates {
 }
 
 /// The plugin's configuration.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// Globs of files that contain a certificate, its key and its chain. Defaults to all files that do not look like a
@@ -139,6 +140,7 @@ impl AuxiliaryFileValidator for Certificates {
 }
 
 haptic_plugin_sdk::export! { auxiliary_file: Certificates }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {

@@ -5,6 +5,7 @@ mod response;
 
 use common::{DEFAULT_BUFFER_BYTES, Findings};
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, PluginError, Report};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// The size limit for a file if the buffer size is unknown.
@@ -16,7 +17,7 @@ pub struct ErrorFile {
 }
 
 /// The plugin's configuration.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// HAProxy's `tune.bufsize`: an error file must fit into one buffer. Defaults to the value in `haproxy.cfg`, if that
@@ -76,6 +77,7 @@ impl AuxiliaryFileValidator for ErrorFile {
 }
 
 haptic_plugin_sdk::export! { auxiliary_file: ErrorFile }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {

@@ -17,6 +17,7 @@ use std::{collections::BTreeSet, path::Path};
 
 use common::Findings;
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, File, PluginError, Report};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::parser::Analysis;
@@ -30,7 +31,7 @@ pub struct Lua {
 }
 
 /// The plugin's configuration.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// The Lua version that HAProxy is built with, as shown by `haproxy -vv`. Defaults to `5.4`.
@@ -42,7 +43,7 @@ pub struct Config {
 }
 
 /// The versions of Lua that HAProxy can be built with.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
 pub(crate) enum Version {
     /// `Lua 5.3.x`.
     #[serde(rename = "5.3")]
@@ -120,6 +121,7 @@ impl Lua {
 }
 
 haptic_plugin_sdk::export! { auxiliary_file: Lua }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {

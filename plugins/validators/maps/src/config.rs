@@ -1,10 +1,11 @@
 //! The plugin's configuration, and the ways a file can be used.
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// The plugin's configuration. All fields are optional. If no rule matches a file, its use is inferred from
 /// `haproxy.cfg` (when that is a data file), or else from its name.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// Rules that declare how files are used. The first rule whose `files` match applies.
@@ -18,7 +19,7 @@ pub struct Config {
     pub(crate) buffer_bytes: Option<u64>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct Rule {
     /// Globs that match whole paths. `*` and `?` do not match `/`, but `**` does.
@@ -37,7 +38,7 @@ struct Rule {
 }
 
 /// The severity of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Severity {
     Ignore,
@@ -46,7 +47,7 @@ pub(crate) enum Severity {
 }
 
 /// The file format: a map has `key value` lines, and a list has only patterns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum FileFormat {
     Map,
@@ -54,7 +55,7 @@ pub(crate) enum FileFormat {
 }
 
 /// HAProxy's match method, as in `map_beg` and `-m beg`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Match {
     Beg,
@@ -74,7 +75,7 @@ pub(crate) enum Match {
 }
 
 /// The type of a map's values, as in `map_str_int`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Value {
     #[default]

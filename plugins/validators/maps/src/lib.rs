@@ -167,6 +167,7 @@ impl Inspection<'_> {
 }
 
 haptic_plugin_sdk::export! { auxiliary_file: Maps }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests;

@@ -42,6 +42,7 @@ impl RenderedOutputValidator for Policy {
 }
 
 haptic_plugin_sdk::export! { rendered_output: Policy }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {
@@ -59,6 +60,39 @@ mod tests {
         let config = serde_json::json!({ "forbidden": [{ "directive": "ssl verfy none", "reason": "no" }] });
         let result = testing::validate_rendered_output::<Policy>(config, &testing::rendered_output(""));
         assert!(matches!(result, Err(testing::TestError::Config(message)) if message.contains("`verfy`")));
+    }
+
+    fn error_lines(config: serde_json::Value, text: &str) -> Vec<u32> {
+        let report = testing::validate_rendered_output::<Policy>(config, &testing::rendered_output(text));
+        let errors = report.iter().flat_map(Report::errors);
+        errors.map(|error| error.line).collect()
+    }
+
+    #[test]
+    fn a_required_directive_must_be_in_every_branch() {
+        let config = || serde_json::json!({ "required": [{ "directive": "http-request auth", "reason": "no" }] });
+        let branch = "frontend a\n.if defined(A)\n http-request auth\n";
+        assert_eq!(error_lines(config(), &format!("{branch}.endif")), [0]);
+        assert_eq!(
+            error_lines(config(), &format!("{branch}.else\n http-request auth\n.endif")),
+            [0; 0]
+        );
+    }
+
+    #[test]
+    fn an_unknown_value_does_not_pass() {
+        let forbidden =
+            ["ssl verify none", "stats enable"].map(|words| serde_json::json!({ "directive": words, "reason": "no" }));
+        let config = serde_json::json!({ "forbidden": forbidden, "minTlsVersion": "TLSv1.2" });
+        let text = r#"listen a
+            bind :1 ssl crt "${FILE}"
+            bind :2 ssl ssl-min-ver "${VERSION}"
+            server one 192.0.2.1:1 ssl verify "${MODE}"
+            stats uri "${URI}"
+            stats "${WORD}""#;
+        let mut lines = error_lines(config, text);
+        lines.sort_unstable();
+        assert_eq!(lines, [3, 4, 6]);
     }
 
     #[test]

@@ -3,8 +3,9 @@
 use common::Findings;
 use haptic_plugin_sdk::{
     File, HaproxyConfig, PluginError, Position,
-    haproxy::{Directive, Options, Section, SectionKind, TlsVersion, Words},
+    haproxy::{Directive, LineOption, Options, Section, SectionKind, TlsVersion, Unknown, Words},
 };
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// Options of servers and binds that also start a line. A rule that starts with one of them is about such lines.
@@ -31,7 +32,7 @@ const ALSO_DIRECTIVES: [&str; 19] = [
 ];
 
 /// The plugin's configuration. Every rule is disabled by default.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// Directives that must not appear in the configuration.
@@ -42,7 +43,7 @@ pub struct Config {
     pub(crate) min_tls_version: Option<TlsVersion>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct DirectiveRule {
     /// The leading words of the line, e.g. `stats socket` or `option httplog`, or options of a server or bind.
@@ -54,7 +55,7 @@ struct DirectiveRule {
     sections: Vec<SectionName>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum SectionName {
     Global,
@@ -126,6 +127,7 @@ impl Rules {
                 inspection.check_directive(section.kind(), &directive);
             }
             inspection.check_options(section)?;
+            inspection.find_required(section)?;
         }
 
         for rule in inspection.missing {
@@ -145,44 +147,79 @@ impl Inspection<'_> {
 
     fn check_directive(&mut self, section: SectionKind, directive: &Directive<'_>) {
         // Most lines are irrelevant, so check the first word before splitting the line.
-        if !self.rules().any(|rule| rule.words[0].as_bytes() == directive.keyword()) {
+        let keyword = directive.keyword();
+        if !keyword.contains(&b'$') && !self.forbidden.iter().any(|rule| rule.words[0].as_bytes() == keyword) {
             return;
         }
 
         let words = directive.words();
-        self.record(words.position(0, self.file), |rule| {
-            rule.applies_to(section) && words.starts_with(&rule.words)
-        });
+        for rule in self.forbidden.iter().filter(|rule| rule.applies_to(section)) {
+            let position = words.position(0, self.file);
+            if words.starts_with(&rule.words) {
+                self.findings.error(position, rule.forbidden());
+            } else if let Some(unknown) = words.unknown().filter(|_| rule.may_match_words(&words)) {
+                self.findings.error(position, rule.undecided(&unknown));
+            }
+        }
     }
 
     fn check_options(&mut self, section: Section<'_>) -> Result<(), PluginError> {
-        let kind = section.kind();
-        if !self.rules().any(|rule| rule.options.is_some() && rule.applies_to(kind)) {
+        let is_relevant = |rule: &&Rule| rule.options.is_some() && rule.applies_to(section.kind());
+        if !self.forbidden.iter().any(|rule| is_relevant(&rule)) {
             return Ok(());
         }
 
         // The variants of one line get one finding.
-        for variants in section.binds()?.chunk_by(|first, second| first.line == second.line) {
-            self.record(variants[0].position(), |rule| {
-                rule.applies_to(kind) && variants.iter().any(|bind| rule.matches_options(&bind.options))
-            });
-        }
-        for variants in section.servers()?.chunk_by(|first, second| first.line == second.line) {
-            self.record(variants[0].position(), |rule| {
-                rule.applies_to(kind) && variants.iter().any(|server| rule.matches_options(&server.options))
-            });
+        for variants in lines_with_options(section)?.chunk_by(|first, second| first.line == second.line) {
+            for rule in self.forbidden.iter().filter(is_relevant) {
+                let position = variants[0].position.clone();
+                if variants.iter().any(|variant| rule.matches_options(&variant.options)) {
+                    self.findings.error(position, rule.forbidden());
+                } else if let Some(unknown) = variants.iter().find_map(|variant| rule.possible_match(variant)) {
+                    self.findings.error(position, rule.undecided(unknown));
+                }
+            }
         }
         Ok(())
     }
 
-    /// Records the rules that match a line.
-    fn record(&mut self, position: Position, matches: impl Fn(&Rule) -> bool) {
-        for rule in self.forbidden.iter().filter(|rule| matches(rule)) {
-            let message = format!("`{}` is forbidden: {}", rule.words.join(" "), rule.reason);
-            self.findings.error(position.clone(), message);
+    /// Removes the missing rules that a section satisfies, whichever branches HAProxy takes.
+    fn find_required(&mut self, section: Section<'_>) -> Result<(), PluginError> {
+        if section.is_conditional() || section.unknown().is_some() {
+            return Ok(());
         }
-        self.missing.retain(|rule| !matches(rule));
+
+        for rule in std::mem::take(&mut self.missing) {
+            if !rule.applies_to(section.kind()) || !rule.is_certain_in(section)? {
+                self.missing.push(rule);
+            }
+        }
+        Ok(())
     }
+}
+
+/// A variant of a server or bind.
+struct LineWithOptions {
+    line: u32,
+    position: Position,
+    options: Options,
+    unknown: Vec<Unknown>,
+}
+
+fn lines_with_options(section: Section<'_>) -> Result<Vec<LineWithOptions>, PluginError> {
+    let binds = section.binds()?.into_iter().map(|bind| LineWithOptions {
+        line: bind.line,
+        position: bind.position(),
+        unknown: bind.unknown(),
+        options: bind.options,
+    });
+    let servers = section.servers()?.into_iter().map(|server| LineWithOptions {
+        line: server.line,
+        position: server.position(),
+        unknown: server.unknown(),
+        options: server.options,
+    });
+    Ok(binds.chain(servers).collect())
 }
 
 // === impl Rule ===
@@ -215,11 +252,63 @@ impl Rule {
     /// Returns whether `actual` has all options of the rule. One without its argument matches any argument.
     fn matches_options(&self, actual: &Options) -> bool {
         let Some(wanted) = &self.options else { return false };
-        wanted.iter().all(|wanted| {
-            let mut named = actual.iter().filter(|option| option.name == wanted.name);
-            named.any(|option| wanted.value.is_empty() || option.value == wanted.value)
-        })
+        wanted.iter().all(|wanted| has_option(actual, wanted))
     }
+
+    /// Returns an unknown value with which a server or bind would match.
+    fn possible_match<'a>(&self, actual: &'a LineWithOptions) -> Option<&'a Unknown> {
+        let mut found = None;
+        for wanted in self.options.as_ref()?.iter() {
+            if !has_option(&actual.options, wanted) {
+                found = Some(actual.unknown.iter().find(|unknown| unknown.affects(&wanted.name))?);
+            }
+        }
+        found
+    }
+
+    /// Returns whether a line would match with some values of its variables.
+    fn may_match_words(&self, words: &Words) -> bool {
+        let mut wanted = self.words.iter().enumerate();
+        wanted.all(|(index, word)| words.is_unknown(index) || words.get(index) == Some(word.as_bytes()))
+    }
+
+    /// Returns whether each variant of a section has a line of its own that matches.
+    fn is_certain_in(&self, section: Section<'_>) -> Result<bool, PluginError> {
+        let mut matching = Vec::new();
+        for directive in section.directives() {
+            if directive.keyword() == self.words[0].as_bytes() && directive.words().starts_with(&self.words) {
+                matching.push(directive.line());
+            }
+        }
+        if self.options.is_some() {
+            for variants in lines_with_options(section)?.chunk_by(|first, second| first.line == second.line) {
+                if variants.iter().all(|variant| self.matches_options(&variant.options)) {
+                    matching.push(variants[0].line);
+                }
+            }
+        }
+        if matching.is_empty() || matching.contains(&section.line()) {
+            return Ok(!matching.is_empty());
+        }
+
+        let variants = section.effective()?;
+        Ok(variants
+            .iter()
+            .all(|variant| variant.lines().any(|line| matching.contains(&line.line))))
+    }
+
+    fn forbidden(&self) -> String {
+        format!("`{}` is forbidden: {}", self.words.join(" "), self.reason)
+    }
+
+    fn undecided(&self, unknown: &Unknown) -> String {
+        format!("{}; that cannot be checked, because {unknown}", self.forbidden())
+    }
+}
+
+fn has_option(actual: &Options, wanted: &LineOption) -> bool {
+    let mut named = actual.iter().filter(|option| option.name == wanted.name);
+    named.any(|option| wanted.value.is_empty() || option.value == wanted.value)
 }
 
 fn parse_options(field: &str, directive: &str) -> Result<Options, String> {

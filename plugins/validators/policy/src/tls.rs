@@ -64,6 +64,13 @@ impl TlsInspection<'_> {
         }
         self.check_bounds(bind.own_options.tls_bounds(), self.file.path(), "");
 
+        let mut unknown = variants.iter().flat_map(Bind::unknown);
+        if let Some(unknown) = unknown.find(|unknown| unknown.affects("ssl-min-ver") || unknown.affects("ssl-max-ver"))
+        {
+            let message = format!("the TLS versions of this listener cannot be checked, because {unknown}");
+            self.findings.error(bind.position(), message);
+        }
+
         // An explicit version is reported where it is set.
         let implicit = variants
             .iter()

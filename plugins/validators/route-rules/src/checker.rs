@@ -6,6 +6,7 @@
 mod error;
 mod functions;
 mod operators;
+mod optional_macros;
 mod relations;
 mod spelling;
 
@@ -70,8 +71,14 @@ impl<'a> Checker<'a> {
     }
 
     fn check(&mut self, expression: &mut IdedExpr) -> TypeResult {
+        optional_macros::expand(expression)?;
         match &mut expression.expr {
-            Expr::Literal(literal) => literal_type(literal),
+            Expr::Literal(literal) => {
+                if let LiteralValue::String(text) = literal {
+                    self.usage.add_words(text.inner());
+                }
+                literal_type(literal)
+            }
             Expr::Unspecified => Ok(Type::Dynamic),
             Expr::Ident(name) => self.identifier(name),
             Expr::Select(select) if !select.test && self.is_global(&select.operand, VARIABLES) => {
@@ -142,6 +149,7 @@ impl<'a> Checker<'a> {
 
         self.usage.inputs.extend(&usage.inputs);
         self.usage.keys.extend(usage.keys.iter().cloned());
+        self.usage.words.extend(usage.words.iter().cloned());
         self.usage.variables.insert(index);
         Ok(index)
     }
@@ -168,6 +176,7 @@ impl<'a> Checker<'a> {
             Type::Object(fields) => fields,
             Type::Dynamic => return Ok(Type::Dynamic),
             Type::Map { key, value } => {
+                self.usage.add_words(name);
                 compare(key, &Type::Literals(vec![name.clone()]), &IdedExpr::default())?;
                 return Ok((**value).clone());
             }

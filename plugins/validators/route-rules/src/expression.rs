@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use cel::{Env, IdedExpr, ParseErrors, parser::PrattParser};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::{
@@ -20,10 +21,12 @@ pub(crate) struct Compiler<'a> {
     pub(crate) variables: Vec<Variable>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct VariableConfig {
+    /// Later expressions read it as `variables.NAME`.
     pub(crate) name: String,
+    /// An expression in CEL.
     expression: String,
 }
 
@@ -47,6 +50,8 @@ pub(crate) struct Usage {
     pub(crate) inputs: BTreeSet<Input>,
     /// The keys of objects' fields, also through variables.
     pub(crate) keys: BTreeSet<String>,
+    /// The words in its strings and in the keys that it selects from maps, also through variables.
+    pub(crate) words: BTreeSet<String>,
     /// The indices of the variables that it names itself.
     pub(crate) variables: BTreeSet<usize>,
 }
@@ -57,6 +62,13 @@ pub(crate) enum Expected {
     Boolean,
     Text,
     Any,
+}
+
+impl Usage {
+    pub(crate) fn add_words(&mut self, text: &str) {
+        let words = text.split(|character: char| !character.is_alphanumeric() && !"-_.".contains(character));
+        self.words.extend(words.map(str::to_owned));
+    }
 }
 
 impl Compiler<'_> {

@@ -16,10 +16,12 @@ mod scope;
 #[cfg(test)]
 mod tests;
 mod types;
+mod unknown;
 
 use std::collections::BTreeSet;
 
 use haptic_plugin_sdk::{PluginError, RenderedOutput, RenderedOutputValidator, Report};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use self::{
@@ -31,11 +33,14 @@ use self::{
 };
 
 /// The plugin's configuration.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
+    /// Named values that the rules share.
     variables: Vec<VariableConfig>,
+    /// The rules for routes.
     rules: Vec<RouteRuleConfig>,
+    /// The rules for haproxy.cfg.
     config_rules: Vec<ConfigRuleConfig>,
 }
 
@@ -121,3 +126,4 @@ fn place(list: &str, index: usize, name: &str) -> String {
 }
 
 haptic_plugin_sdk::export! { rendered_output: RouteRules }
+haptic_plugin_sdk::schemas! { config: Config }

@@ -8,7 +8,10 @@ use cel::common::{
 };
 use serde_json::Value;
 
-use crate::types::{Field, IF_SET_PREFIX, Type};
+use crate::{
+    types::{Field, IF_SET_PREFIX, Type},
+    unknown,
+};
 
 static OMITTED: Value = Value::Null;
 
@@ -49,6 +52,10 @@ impl<'a> Projection<'a> {
         fields.iter().map(|field| (field_name(&field.name), Self(&field.value)))
     }
 
+    pub(crate) fn has(self, name: &str) -> bool {
+        self.fields().any(|(field, _)| field == name)
+    }
+
     /// Converts `json`, and gives an omitted part its empty value.
     pub(crate) fn convert(self, json: &'a Value) -> Box<dyn Val + 'a> {
         match (self.0, json) {
@@ -80,6 +87,9 @@ fn convert_object<'a>(fields: &'a [Field], json: &'a Value) -> Box<dyn Val + 'a>
     let mut entries = HashMap::with_capacity(fields.len());
     for field in fields {
         let json = json.get(field_name(&field.name)).unwrap_or(&OMITTED);
+        if json == unknown::HIDDEN {
+            continue;
+        }
         if !json.is_null() || !field.name.starts_with(IF_SET_PREFIX) {
             entries.insert(CelMapKey::from(&*field.name), Projection(&field.value).convert(json));
         }

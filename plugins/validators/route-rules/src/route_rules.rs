@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use haptic_plugin_sdk::{PluginError, Position, RenderedOutput, Report, Route, Routes, routes};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -32,15 +33,20 @@ const OPTIONAL_FIELDS: [(&str, &str); 3] = [
     ),
 ];
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct RouteRuleConfig {
+    /// The name that modes and exceptions refer to.
     pub(crate) name: String,
+    /// An expression in CEL that is true for a route that complies.
     expression: String,
+    /// The text that follows the route in a finding.
     message: Option<String>,
+    /// An expression in CEL that computes that text.
     message_expression: Option<String>,
     /// The only namespaces that the rule applies to.
     namespaces: Option<Vec<String>>,
+    /// The namespaces that it does not apply to.
     #[serde(default)]
     excluded_namespaces: Vec<String>,
 }

@@ -72,12 +72,21 @@ impl Rule {
         std::iter::once(&self.expression).chain(&self.message_expression)
     }
 
+    /// Returns `None` if the result is not a Boolean.
+    pub(crate) fn evaluate(&self, scope: &mut Scope<'_>) -> Result<Option<bool>, ExecutionError> {
+        scope.evaluate(&self.expression, |value| {
+            value.downcast_ref::<CelBool>().map(|boolean| *boolean.inner())
+        })
+    }
+
+    /// Returns the message for a `subject` whose result depends on an unknown value.
+    pub(crate) fn undecided(&self, subject: &dyn Display, reason: &str) -> String {
+        format!("{subject} {}; that cannot be checked, because {reason}", self.message)
+    }
+
     /// Returns the message if `subject` does not comply in `scope`. A rule without a result does not admit it.
     pub(crate) fn violation(&self, subject: &dyn Display, scope: &mut Scope<'_>) -> Option<String> {
-        let result = scope.evaluate(&self.expression, |value| {
-            value.downcast_ref::<CelBool>().map(|boolean| *boolean.inner())
-        });
-        let remark = match result {
+        let remark = match self.evaluate(scope) {
             Ok(Some(true)) => return None,
             Ok(Some(false)) => String::new(),
             Ok(None) => "; the rule's result is not a Boolean".to_owned(),

@@ -15,6 +15,9 @@ pub(crate) enum Input {
     Backend,
     Frontend,
     Section,
+    Directive,
+    /// The `global` sections, which every config rule can read.
+    Global,
 }
 
 pub(crate) struct Schema {
@@ -23,12 +26,14 @@ pub(crate) struct Schema {
     server: Type,
     bind: Type,
     section: Type,
+    directive: Type,
+    global: Type,
 }
 
 // === impl Input ===
 
 impl Input {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Route,
         Self::HostOwner,
         Self::Server,
@@ -36,6 +41,8 @@ impl Input {
         Self::Backend,
         Self::Frontend,
         Self::Section,
+        Self::Directive,
+        Self::Global,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -47,6 +54,8 @@ impl Input {
             Self::Backend => "backend",
             Self::Frontend => "frontend",
             Self::Section => "section",
+            Self::Directive => "directive",
+            Self::Global => "global",
         }
     }
 
@@ -67,6 +76,8 @@ impl Schema {
         Self {
             route: route::route(&owner),
             section: config::section(&server, &bind),
+            directive: config::directive(),
+            global: config::global(),
             owner,
             server,
             bind,
@@ -80,6 +91,8 @@ impl Schema {
             Input::Server => &self.server,
             Input::Bind => &self.bind,
             Input::Backend | Input::Frontend | Input::Section => &self.section,
+            Input::Directive => &self.directive,
+            Input::Global => &self.global,
         }
     }
 }

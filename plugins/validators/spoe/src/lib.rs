@@ -14,6 +14,7 @@ mod usage;
 
 use common::{Findings, LoadStatus};
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, PluginError, Report};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::usage::SpoeUsage;
@@ -24,7 +25,7 @@ pub struct Spoe {
 }
 
 /// The plugin's configuration.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// HAProxy's `tune.bufsize`: a frame must fit into one buffer. Defaults to the value in `haproxy.cfg`, if that is a
@@ -113,6 +114,7 @@ impl AuxiliaryFileValidator for Spoe {
 }
 
 haptic_plugin_sdk::export! { auxiliary_file: Spoe }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {

@@ -2,7 +2,6 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"slices"
 
@@ -40,17 +39,30 @@ func New(config haptic.Config) (*Validator, error) {
 // Validate validates one render. The same request must always produce the same report.
 func (v *Validator) Validate(request haptic.RenderedOutput) (haptic.Report, error) {
 	var report haptic.Report
-	for line := range request.Config.Lines() {
-		word := bytes.TrimLeft(line.Text, " \t\r")
-		start := len(line.Text) - len(word)
-		if end := bytes.IndexAny(word, " \t\r"); end >= 0 {
-			word = word[:end]
+	// A line can be in several sections through `defaults`, and in several variants through `.if`.
+	reported := map[int]bool{}
+	reject := func(line, column int, format, argument string) {
+		if !reported[line] && len(reported) < maxFindings {
+			reported[line] = true
+			report.Errorf(haptic.Position{Path: request.Config.Path, Line: line, Column: column}, format, argument)
 		}
-		if slices.ContainsFunc(v.Forbidden, func(forbidden string) bool { return forbidden == string(word) }) {
-			report.Errorf(line.At(start), "`%s` must not be used here; remove the line", word)
+	}
+
+	for section, err := range request.Sections() {
+		if err != nil {
+			return report, err
 		}
-		if len(report.Errors) >= maxFindings {
-			break
+		// What the view cannot know must not pass.
+		for _, unknown := range section.Unknown {
+			reject(section.Line, 0, "this section cannot be checked, because %s", unknown.Reason)
+		}
+
+		for _, variant := range section.Variants {
+			for _, directive := range variant.Directives {
+				if keyword := directive.Words[0]; slices.Contains(v.Forbidden, keyword) {
+					reject(directive.Line, directive.Column, "`%s` must not be used here; remove the line", keyword)
+				}
+			}
 		}
 	}
 	return report, nil

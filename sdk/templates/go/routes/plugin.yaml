@@ -1,6 +1,9 @@
 # Project settings for `haptic plugin build`, `test`, `bench` and `push`.
 name: example-plugin
 language: go
+# `build` embeds these, the README and the schemas. `license` and `source` are optional too.
+description: An example
+version: 0.1.0
 # The component that `build` writes.
 module: dist/example-plugin.wasm
 # The plugin's config for cases that do not set their own.

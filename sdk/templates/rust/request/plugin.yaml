@@ -1,6 +1,9 @@
 # Project settings for `haptic plugin build`, `run`, `test`, `bench` and `push`.
 name: example-plugin
 language: rust
+# `build` embeds these, the README and the schemas. `license` and `source` are optional too.
+description: An example
+version: 0.1.0
 # The component that `build` writes.
 module: dist/example-plugin.wasm
 # The operator's config. A policy's settings are separate.

@@ -39,6 +39,7 @@ fn built_modules() -> BuiltinModules {
                 (
                     plugin.name,
                     EmbeddedModule {
+                        name: plugin.name,
                         module: plugin.module,
                         image: plugin.image,
                     },

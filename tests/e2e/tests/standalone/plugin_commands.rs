@@ -1,6 +1,8 @@
 //! Tests `haptic plugin test`, `bench` and `run` as a plugin author runs them.
 
 mod batches;
+mod config_view;
+mod described;
 mod manifests;
 mod run;
 mod staleness;

@@ -1,6 +1,7 @@
 //! The plugin author's workflow: creating, testing, pushing and loading a plugin by following the guides. Also covers
 //! every template in every language, and the commands' errors.
 
+mod consumer;
 mod go;
 mod grants;
 mod ordinary;

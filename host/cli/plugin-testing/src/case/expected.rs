@@ -148,7 +148,7 @@ impl ExpectedResult {
             }),
             Err(FilterError::Failed(failure)) => match failure.kind {
                 PluginFailureKind::Reported { message } => Ok(Self::failed(message)),
-                kind => Err(format!("the plugin {kind}")),
+                kind => Err(format!("the plugin {kind}{}", failure.backtrace)),
             },
         }
     }

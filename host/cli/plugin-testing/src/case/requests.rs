@@ -6,9 +6,10 @@ use haptic_request_api::CheckRequest;
 use haptic_request_checks::http::is_allowed;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
+    case::{Case, CaseKind},
     manifest::{MANIFEST, ManifestGrants, ManifestRequest},
     request::{CannedCall, HandlerEnvironment, RequestText},
 };
@@ -52,6 +53,17 @@ impl RequestDocument {
     pub(super) fn accepts_format(text: &str) -> bool {
         let document: Value = serde_json::from_str(text).unwrap_or_default();
         document.get("requests").or(document.get("settings")).is_some()
+    }
+
+    /// Returns the `case.json` that sends one request to a handler with the settings and grants of `case`.
+    pub(crate) fn with_request(case: Option<&Case>, request: &CheckRequest, description: &str) -> Value {
+        let mut document = match case.map(Case::kind) {
+            Some(CaseKind::Requests(document)) => json!(document),
+            _ => json!({}),
+        };
+        document["description"] = json!(description);
+        document["requests"] = json!([RequestText::from_request(request)]);
+        document
     }
 
     /// Validates what does not depend on the project.

@@ -146,10 +146,13 @@ fn validate(
     };
     let result = probe::measure(&plugin, &subject.validator_request(document.clock()));
     cost.add(result.report.elapsed, result.memory_bytes, result.input_bytes);
-    match (result.report.failure.map(|failure| failure.kind), result.raw) {
+    match (
+        result.report.failure.map(|failure| (failure.kind, failure.backtrace)),
+        result.raw,
+    ) {
         (None, Some(raw)) => Ok(ExpectedResult::report(&raw, files.rendered())),
-        (Some(PluginFailureKind::Reported { message }), _) => Ok(ExpectedResult::failed(message)),
-        (Some(kind), _) => Err(format!("the plugin {kind}")),
+        (Some((PluginFailureKind::Reported { message }, _)), _) => Ok(ExpectedResult::failed(message)),
+        (Some((kind, backtrace)), _) => Err(format!("the plugin {kind}{backtrace}")),
         (None, None) => unreachable!("a call without a failure has a report"),
     }
 }
@@ -240,7 +243,7 @@ fn requests(
                 "{place}the plugin sent `{call}`; add its response to `http` in the case"
             ));
         }
-        let decision = result.map_err(|kind| format!("{place}the plugin {kind}"))?;
+        let decision = result.map_err(|kind| format!("{place}the plugin {kind}{}", handler.backtrace()))?;
         comparison.record(place.clone(), &mut text.expect, Ok(decision));
         let [expected, actual] = [&text.effects, &effects].map(|lines| EffectLines(lines.iter().cloned().collect()));
         if expected != actual {

@@ -337,7 +337,7 @@ mod tests {
             path: "a.map".to_owned(),
             warnings: Vec::new(),
             errors: raw.errors.clone(),
-            failure: failure.map(|kind| haptic_model::traits::PluginFailure { plugin, kind }),
+            failure: failure.map(|kind| haptic_model::traits::PluginFailure::new(plugin, kind)),
             failure_policy: FailurePolicy::Fail,
             elapsed: std::time::Duration::ZERO,
         };

@@ -108,7 +108,7 @@ pub(super) fn invalid_configs(configs: &[Map<String, Value>]) -> InvalidConfigs 
 }
 
 /// Returns the distinct configs of the project and its cases that the plugin accepts.
-fn configs(ctx: &CheckContext<'_>) -> Vec<Map<String, Value>> {
+pub(super) fn configs(ctx: &CheckContext<'_>) -> Vec<Map<String, Value>> {
     let project = ctx.probe.project;
     let cases = project.cases.iter().filter_map(crate::Case::config);
     let mut configs: Vec<Map<String, Value>> = Vec::new();

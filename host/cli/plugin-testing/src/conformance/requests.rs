@@ -9,6 +9,7 @@ use haptic_request_api::{CheckRequest, Grants};
 use serde_json::{Map, Value};
 
 use crate::{
+    case::RequestDocument,
     conformance::{CheckContext, config, summarize_problems},
     manifest::Language,
     report::TestOutcome,
@@ -293,7 +294,12 @@ fn handle_variants(
                 } = handler.handle(&variant, timeout);
                 match (&usual, result) {
                     (Err(kind), _) => problems.push(format!("case `{name}`, request {number}: the plugin {kind}")),
-                    (_, Err(kind)) => problems.push(format!("{place}: the plugin {kind}")),
+                    (_, Err(kind)) => {
+                        problems.push(format!("{place}: the plugin {kind}{}", handler.backtrace()));
+                        let case = ctx.probe.project.cases.iter().find(|case| case.name == *name);
+                        let document = RequestDocument::with_request(case, &variant, &format!("{place}: {kind}"));
+                        *ctx.probe.failed_request.lock() = Some(document);
+                    }
                     (Ok(usual), Ok(DecisionText::Failed(message))) => {
                         if unlisted_call.is_none() && !matches!(usual, DecisionText::Failed(_)) {
                             errors.push(format!("{place}: the plugin failed: {message}"));

@@ -7,7 +7,7 @@ use std::{
     vec,
 };
 
-use haptic_model::traits::PluginFailureKind;
+use haptic_model::traits::{PluginBacktrace, PluginFailureKind};
 use haptic_plugin_host::{
     GUARANTEED_CPU_DIVISOR, LoadedPlugin, ManualClock,
     request::{DataFiles, InstanceOptions, ManualState, RequestInstance, StartError},
@@ -80,7 +80,7 @@ impl Handler {
         let timeout = plugin.limits().timeout;
         let (started, cpu_time) = with_cpu_time(timeout, |deadline| module.instantiate(options, deadline));
         if cpu_time > timeout {
-            return Err(StartError::Failed(timed_out(timeout)));
+            return Err(StartError::Failed(timed_out(timeout), PluginBacktrace::default()));
         }
         Ok(Self {
             instance: started?,
@@ -118,6 +118,10 @@ impl Handler {
 
     pub(crate) fn has_response_phase(&self) -> bool {
         self.instance.has_response_phase()
+    }
+
+    pub(crate) fn backtrace(&self) -> &PluginBacktrace {
+        self.instance.backtrace()
     }
 
     pub(crate) fn memory_bytes(&self) -> u64 {

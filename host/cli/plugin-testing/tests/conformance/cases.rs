@@ -161,8 +161,13 @@ fn replays_transcripts_like_protocol_v1() {
 
 #[test]
 fn first_party_cases_pass_with_default_limits_and_no_manifest() {
-    let project =
-        Project::open_with_module(&root().join("plugins/validators/error-file"), &plugin("error-file")).unwrap();
+    let parent = tempfile::tempdir().unwrap();
+    let directory = parent.path().join("error-file");
+    std::fs::create_dir(&directory).unwrap();
+    let cases = root().join("plugins/validators/error-file/cases");
+    std::os::unix::fs::symlink(cases, directory.join("cases")).unwrap();
+
+    let project = Project::open_with_module(&directory, &plugin("error-file")).unwrap();
     assert_eq!((project.name.as_str(), project.language), ("error-file", None));
     let report = run(&project, &only("line-feeds-alone")).unwrap();
     assert_eq!(report.summary.passed, 1, "{}", text(&report));

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use haptic_plugin_metadata::{Metadata, Schema};
 use haptic_plugin_testing::{CONFORMANCE_CHECKS, Project, Status, TestReport, run, text};
 
 use crate::{
@@ -182,10 +183,13 @@ fn each_bug_is_detected_by_its_check() {
 #[test]
 #[ignore = "make test"]
 fn every_check_has_a_failing_guest_or_is_exempt() {
-    let shown = BUGS
-        .iter()
-        .map(|(_, check, ..)| *check)
-        .chain(["filter-arguments", "loads", "imports", "cases"]);
+    let shown = BUGS.iter().map(|(_, check, ..)| *check).chain([
+        "filter-arguments",
+        "loads",
+        "imports",
+        "cases",
+        "description",
+    ]);
     let shown = shown.chain(requests::BUGS.iter().map(|(_, check, ..)| *check));
     let mut covered: Vec<&str> = shown.chain(NOT_FAILABLE_BY_A_GUEST).collect();
     covered.sort_unstable();
@@ -193,6 +197,23 @@ fn every_check_has_a_failing_guest_or_is_exempt() {
     let mut checks: Vec<&str> = CONFORMANCE_CHECKS.iter().map(|check| check.name).collect();
     checks.sort_unstable();
     assert_eq!(covered, checks);
+}
+
+#[test]
+#[ignore = "make test"]
+fn a_schema_that_rejects_the_config_of_a_case_fails_the_description() {
+    let project_dir = TestProject::new(None);
+    let metadata = Metadata {
+        config_schema: Some(Schema::parse(br#"{"type": "object", "required": ["weight"]}"#).unwrap()),
+        ..Metadata::default()
+    };
+    let module = fs::read(guest("fallible")).unwrap();
+    project_dir.write("dist/fallible.wasm", metadata.embed(&module).unwrap());
+
+    let directory = project_dir.path.path();
+    let project = Project::open_with_module(directory, &directory.join("dist/fallible.wasm")).unwrap();
+    let (status, message) = check_result(&run(&project, &only("description")).unwrap(), "description");
+    assert!(status == Status::Failed && message.contains("weight"), "{message}");
 }
 
 #[test]

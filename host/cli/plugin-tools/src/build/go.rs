@@ -13,8 +13,8 @@ use crate::build::{
     world::World,
 };
 
-/// Implements WASI preview 1 inside the component. The standard adapter cannot be used, because Go's runtime does not
-/// start if the monotonic clock is zero, as it is in the sandbox.
+/// Implements WASI preview 1 inside the component. With the standard adapter, a validator would not be pure, and would
+/// hold handles to its streams, which rule out a snapshot.
 const WASI_STUB: &str = include_str!("go/wasi.wat");
 const OUTPUT: &str = include_str!("go/output.wat");
 const FIXED_SOURCES: &str = include_str!("go/fixed.wat");
@@ -65,7 +65,8 @@ pub(super) fn build(project: &Path) -> anyhow::Result<BuildOutcome> {
     }
     if !tool::run(
         go("build", project)
-            .args(["-ldflags=-s -w -buildid=", "-o"])
+            // `-s` would remove the function names, which a backtrace needs.
+            .args(["-ldflags=-w -buildid=", "-o"])
             .arg(&module),
         NO_GO,
     )?

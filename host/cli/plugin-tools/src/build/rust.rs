@@ -19,7 +19,7 @@ use crate::build::{
 const NO_RUST: &str = "install Rust with rustup, or add its bin directory to PATH, and try again";
 
 /// Builds the project's component. With `pure`, targets `wasm32-unknown-unknown` to avoid WASI imports.
-pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<BuildOutcome> {
+pub(super) fn build(project: &Path, pure: bool, debug: bool) -> anyhow::Result<BuildOutcome> {
     // Cargo would otherwise build a project in a parent directory.
     if !project.join("Cargo.toml").is_file() {
         bail!(
@@ -64,11 +64,25 @@ pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<BuildOutcome> 
         .current_dir(project)
         .env_remove("RUSTFLAGS")
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
+    if debug {
+        cargo
+            .env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only")
+            .env("CARGO_PROFILE_RELEASE_STRIP", "none");
+    }
+
     let built = tool::run(&mut cargo, NO_RUST)?;
     if !built.status.success() {
         return Ok(BuildOutcome::CompileFailed);
     }
-    let module = module(&String::from_utf8_lossy(&built.stdout), project).context(
+    let messages: Vec<Value> = String::from_utf8_lossy(&built.stdout)
+        .lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect();
+    if derives_schemas(&messages) && !write_schemas(project)? {
+        return Ok(BuildOutcome::CompileFailed);
+    }
+
+    let module = module(&messages, project).context(
         "cargo produced no WebAssembly module for this project; add `crate-type = [\"cdylib\", \"rlib\"]` under \
          `[lib]` in Cargo.toml",
     )?;
@@ -87,13 +101,34 @@ pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<BuildOutcome> 
     })
 }
 
+/// Returns whether the project uses the SDK's feature `schema`.
+fn derives_schemas(messages: &[Value]) -> bool {
+    let sdk = messages
+        .iter()
+        .filter(|message| message["target"]["name"] == "haptic_plugin_sdk");
+    let mut features = sdk.filter_map(|message| message["features"].as_array()).flatten();
+    features.any(|feature| feature == "schema")
+}
+
+/// Runs the unit test that the SDK's macro `schemas!` adds. Returns whether it has succeeded.
+fn write_schemas(project: &Path) -> anyhow::Result<bool> {
+    let mut cargo = Command::new("cargo");
+    cargo
+        .args(["test", "--quiet", "--lib", "haptic_schemas"])
+        .env("HAPTIC_WRITE_SCHEMAS", "1")
+        .current_dir(project);
+
+    let tested = tool::run(&mut cargo, NO_RUST)?;
+    if !tested.status.success() {
+        output::print_error(&String::from_utf8_lossy(&tested.stdout));
+    }
+    Ok(tested.status.success())
+}
+
 /// Finds the project's Wasm artifact in cargo's JSON messages.
-fn module(messages: &str, project: &Path) -> Option<PathBuf> {
+fn module(messages: &[Value], project: &Path) -> Option<PathBuf> {
     let manifest = project.join("Cargo.toml");
-    let artifacts = messages
-        .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    let ours = artifacts.filter(|message| {
+    let ours = messages.iter().filter(|message| {
         message["reason"] == "compiler-artifact" && message["manifest_path"].as_str().map(Path::new) == Some(&manifest)
     });
     let files = ours.flat_map(|message| message["filenames"].as_array().cloned().unwrap_or_default());

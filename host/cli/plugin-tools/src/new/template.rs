@@ -50,7 +50,7 @@ impl Template<'_> {
             } else {
                 "wit/deps"
             };
-            let is_used = relative.starts_with(self.generation());
+            let is_used = self.language != NewLanguage::Cel && relative.starts_with(self.generation());
             return is_used.then(|| ProjectFile {
                 path: format!("{dir}/{relative}"),
                 content: content.to_owned(),
@@ -146,6 +146,7 @@ impl NewLanguage {
             Self::Python => "python",
             Self::JavaScript => "javascript",
             Self::Go => "go",
+            Self::Cel => "cel",
         }
     }
 }

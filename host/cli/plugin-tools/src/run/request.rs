@@ -89,10 +89,11 @@ impl RequestOptions {
             .request_module()
             .with_context(|| format!("plugin `{name}` exports no request handler; remove --request"))?;
         let request = self.request(url, manifest)?;
-        let failed = |kind| {
+        let failed = |kind, backtrace| {
             failure_finding(&PluginFailure {
                 plugin: Arc::clone(name),
                 kind,
+                backtrace,
             })
         };
         let options = self.instance_options(plugin, manifest)?;
@@ -105,13 +106,13 @@ impl RequestOptions {
                 );
                 match self.exchange(&mut instance, request, manifest) {
                     Ok(outcome) => return Ok(outcome),
-                    Err(kind) => failed(kind),
+                    Err(kind) => failed(kind, instance.backtrace().clone()),
                 }
             }
             Err(error @ StartError::ResponsesNotGranted) => {
                 Finding::error(FindingCode::PluginFailed, error.to_string()).hint("or pass --grant responses")
             }
-            Err(StartError::Failed(kind)) => failed(kind),
+            Err(StartError::Failed(kind, backtrace)) => failed(kind, backtrace),
             Err(rejected @ StartError::Settings(_)) => {
                 Finding::error(FindingCode::PluginFailed, rejected.to_string()).hint("correct --config or --settings")
             }

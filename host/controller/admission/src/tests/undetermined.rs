@@ -23,6 +23,7 @@ impl OutputValidators for TimeoutValidator {
             warnings: Vec::new(),
             errors: Vec::new(),
             failure: Some(PluginFailure {
+                backtrace: haptic_model::traits::PluginBacktrace::default(),
                 plugin: "policy".into(),
                 kind: PluginFailureKind::Timeout { limit_ms: 5 },
             }),
@@ -84,6 +85,7 @@ impl OutputValidators for TrappingValidator {
             message: "unreachable".to_owned(),
         };
         reports[0].failure = traps.then(|| PluginFailure {
+            backtrace: haptic_model::traits::PluginBacktrace::default(),
             plugin: "policy".into(),
             kind,
         });

@@ -304,6 +304,7 @@ async fn plugin_status_reports_progress_and_the_next_step() -> Result<()> {
         next_step: "correct module.http.url".to_owned(),
     };
     let state = |generation, progress| PluginState {
+        last_failure: haptic_plugin_host::LastFailure::default(),
         namespace: fixture.room.namespace.as_str().into(),
         name: "policy".into(),
         generation: Some(generation),

@@ -266,6 +266,7 @@ impl<'a> Search<'a> {
                 path.clone(),
                 File {
                     sensitive: file.sensitive,
+                    secret_texts: Arc::clone(&file.secret_texts),
                     ..File::new(path.clone(), file.kind, content.concat())
                 },
             )

@@ -83,10 +83,14 @@ impl<'a> ValidatedOutput<'a> {
             }
         }
         if let Some(failure) = &report.failure {
-            let message = format!("{failure} while checking {}", report.path);
+            let mut message = format!("{failure} while checking {}", report.path);
+            // The place of a timeout varies, and each new message would be a new status. The log has it.
+            if !matches!(failure.kind, PluginFailureKind::Timeout { .. }) {
+                message += &failure.backtrace.to_string();
+            }
             findings.push(match report.failure_policy {
                 FailurePolicy::Fail => Finding::error(FindingCode::PluginFailed, message).hint(format!(
-                    "fix the plugin `{}`, raise its limits, or set its failurePolicy to Ignore",
+                    "fix the plugin `{}`, raise its limits, or set its failurePolicy to Ignore; `haptic plugin capture` saves the input",
                     report.plugin
                 )),
                 FailurePolicy::Ignore => Finding::warning(FindingCode::PluginFailed, message)

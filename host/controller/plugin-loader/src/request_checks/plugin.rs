@@ -9,6 +9,7 @@ use std::{
 use bytes::Bytes;
 use haptic_api::{HAProxyPluginSpec, PluginRequest};
 use haptic_plugin_host::{LoadedPlugin, request::TrialError};
+use haptic_plugin_metadata::Schema;
 use haptic_request_api::PluginSpec;
 use haptic_request_checks::http::HttpClient;
 
@@ -25,6 +26,7 @@ pub(crate) struct RequestPlugin {
     pub(super) handler: Handler,
     /// The granted Secrets, as `NAME` or `NAMESPACE/NAME`.
     pub(super) secrets: Vec<String>,
+    settings_schema: Option<Schema>,
     trials: Arc<Trials>,
 }
 
@@ -48,6 +50,7 @@ impl RequestPlugin {
         module: Bytes,
         data: BTreeMap<String, DataFile>,
         manifest: &HAProxyPluginSpec,
+        settings_schema: Option<Schema>,
         trials: Arc<Trials>,
     ) -> Self {
         let handler = Handler::new(&loaded, manifest, data);
@@ -60,6 +63,7 @@ impl RequestPlugin {
             module,
             handler,
             secrets,
+            settings_schema,
             trials,
         }
     }
@@ -87,6 +91,12 @@ impl RequestPlugin {
         if let Some(key) = secrets.keys().find(|key| !self.is_granted(key)) {
             return Err(format!("the plugin `{name}` has no grant for the Secret `{key}`"));
         }
+        if let Some(schema) = &self.settings_schema {
+            let settings = serde_json::from_str(settings).map_err(|error| error.to_string())?;
+            let checked = schema.check("settings", &settings);
+            checked.map_err(|error| format!("the plugin `{name}` rejects its settings: {error}"))?;
+        }
+
         self.trials
             .check_policy(&self.loaded, &self.handler, settings, secrets)
             .map_err(|error| match error {

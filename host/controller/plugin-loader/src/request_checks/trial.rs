@@ -82,7 +82,7 @@ impl Trials {
         };
         let result = match module.trial(handler.options(settings, secrets), limits) {
             // The controller may only be busy. The request host calls `configure` again, and fails closed.
-            Err(TrialError::Start(StartError::Failed(PluginFailureKind::Timeout { .. }))) => {
+            Err(TrialError::Start(StartError::Failed(PluginFailureKind::Timeout { .. }, _))) => {
                 Ok(handler.spec.grants.responses)
             }
             result => result,
@@ -111,7 +111,7 @@ impl Handler {
             name: loaded.name().to_string(),
             module: loaded.digest().to_string(),
             config: Value::Object(manifest.config.clone()).to_string(),
-            memory_bytes: manifest.limits.memory.get(),
+            memory_bytes: loaded.limits().memory_bytes,
             grants: Grants {
                 clock: grants.clock,
                 random: grants.random,

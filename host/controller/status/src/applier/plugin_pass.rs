@@ -43,6 +43,7 @@ struct LastWritten {
 #[derive(PartialEq)]
 struct ModuleStatus {
     contracts: Vec<String>,
+    version: Option<String>,
     wit_generation: Option<String>,
     sha256: Option<String>,
     mean_call_nanos: Option<i64>,
@@ -87,6 +88,7 @@ impl PluginPass {
             }
             if let Some(module) = &wanted.module {
                 status.contracts.clone_from(&module.contracts);
+                status.version.clone_from(&module.version);
                 status.wit_generation.clone_from(&module.wit_generation);
                 status.sha256.clone_from(&module.sha256);
                 status.mean_call_nanos = module.mean_call_nanos;
@@ -158,6 +160,7 @@ impl LastWritten {
         };
         let module = ModuleStatus {
             contracts: status.contracts.clone(),
+            version: status.version.clone(),
             wit_generation: status.wit_generation.clone(),
             sha256: status.sha256.clone(),
             mean_call_nanos,

@@ -236,10 +236,11 @@ impl Lease {
             effects: instance.guest.take_effects(),
         });
         *instance.caller.thread.lock() = None;
+        let backtrace = instance.guest.backtrace().clone();
         self.instance = Some(instance).filter(|instance| instance.guest.is_usable());
         result.map_err(|failure| match failure {
             PluginFailureKind::Timeout { .. } => Failure::Timeout,
-            failure => Failure::Error(format!("the plugin {failure}")),
+            failure => Failure::Error(format!("the plugin {failure}{backtrace}")),
         })
     }
 }

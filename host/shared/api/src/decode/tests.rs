@@ -192,9 +192,9 @@ fn decodes_plugin_and_library() {
     );
     let (value, origin) = source(&text);
     let plugin: HAProxyPlugin = decode(&value, &origin).unwrap();
-    assert_eq!(plugin.spec.limits.timeout.get().as_millis(), 250);
-    assert_eq!(plugin.spec.limits.memory, Bytes::from_mib(64));
-    assert_eq!(plugin.spec.limits.output_bytes, Bytes::from_mib(1));
+    assert_eq!(plugin.spec.limits.timeout().get().as_millis(), 250);
+    assert_eq!(plugin.spec.limits.memory(), Bytes::from_mib(64));
+    assert_eq!(plugin.spec.limits.output_bytes(), Bytes::from_mib(1));
     let text = "apiVersion: haptic.rs/v1alpha1\nkind: HAProxyTemplateLibrary\nmetadata: {name: base}\nspec:\n  revision: r1\n  templateSnippets: {a: {template: x}}\n  haproxyConfig: {template: y}\n";
     let (value, source) = source(text);
     let library: HAProxyTemplateLibrary = decode(&value, &source).unwrap();

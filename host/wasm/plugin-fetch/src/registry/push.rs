@@ -65,7 +65,13 @@ pub async fn push(
             "optimize the plugin for size",
         ));
     }
-    let layer = Descriptor::for_content(WASM_LAYER_TYPE, &module);
+
+    // `oras pull` writes only a layer that has a title.
+    let name = names.annotations.get(TITLE_ANNOTATION).map_or("plugin", String::as_str);
+    let layer = Descriptor {
+        annotations: BTreeMap::from([(TITLE_ANNOTATION.to_owned(), format!("{name}.wasm"))]),
+        ..Descriptor::for_content(WASM_LAYER_TYPE, &module)
+    };
     let config = json!({
         "architecture": "wasm",
         "os": "wasip2",

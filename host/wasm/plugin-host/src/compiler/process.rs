@@ -79,14 +79,14 @@ impl CompilerProcess {
         }
     }
 
-    pub(super) fn image(&self, component: &[u8]) -> Result<Vec<u8>, CompileError> {
+    pub(super) fn image(&self, component: &[u8], processor_time: Option<Duration>) -> Result<Vec<u8>, CompileError> {
         let _guard = self.compile_lock.lock();
         let memory_bytes = haptic_util::cgroup::memory_budget().map_or(self.limits.memory_bytes, |remaining| {
             self.limits.memory_bytes.min(remaining)
         });
         let limits = CompileLimits {
             memory_bytes,
-            ..self.limits
+            ..processor_time.map_or(self.limits, |time| self.limits.with_processor_time(time))
         };
         let mut child_io = ChildIo {
             remaining: component,

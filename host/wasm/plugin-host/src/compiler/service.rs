@@ -10,8 +10,6 @@ use landlock::{
 };
 use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
 
-use crate::engine::on_demand_engine;
-
 /// The first byte on standard output, which identifies the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -32,7 +30,7 @@ pub fn compile_for_parent() -> io::Result<()> {
     confine()?;
     let mut component = Vec::new();
     let (tag, body) = match io::stdin().lock().read_to_end(&mut component) {
-        Ok(_) => match on_demand_engine().and_then(|engine| engine.precompile_component(&component)) {
+        Ok(_) => match haptic_wasm_engine::compile(haptic_wasm_engine::config(), &component) {
             Ok(image) => (ResponseTag::Image, image),
             Err(error) if error.is::<wasmtime::OutOfMemory>() => (ResponseTag::OutOfMemory, Vec::new()),
             Err(error) => (ResponseTag::Rejected, format!("{error:#}").into_bytes()),

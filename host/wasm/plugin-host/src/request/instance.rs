@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc, time::Instant};
 
-use haptic_model::traits::PluginFailureKind;
+use haptic_model::traits::{PluginBacktrace, PluginFailureKind};
 use haptic_request_api::{CheckRequest, Decision, Effects, Grants, PluginSpec, ResponseHead};
 use thiserror::Error;
 use wasmtime::Store;
 
 use crate::{
     call::{self, Call},
-    failure::{self, classify},
+    failure::{self, CallFailure, classify},
     limits::{Limits, MemoryBudget},
     report::printable,
     request::{
@@ -36,6 +36,7 @@ pub struct RequestInstance {
     handle_response: Option<abi::HandleResponse<'static>>,
     ticker: Ticker,
     is_usable: bool,
+    backtrace: PluginBacktrace,
     /// A buffer for the client's address as text.
     client: String,
 }
@@ -71,8 +72,8 @@ pub enum StartError {
     Settings(String),
     #[error("the plugin has a response phase, but lacks the grant; set `responses: true` in `request.grants`")]
     ResponsesNotGranted,
-    #[error("during startup, the plugin {0}")]
-    Failed(PluginFailureKind),
+    #[error("during startup, the plugin {0}{1}")]
+    Failed(PluginFailureKind, PluginBacktrace),
 }
 
 // === impl RequestModule ===
@@ -129,7 +130,8 @@ impl RequestModule {
             }))
         });
         let (handle, handle_response) = started
-            .map_err(|error| StartError::Failed(classify(&store, &error)))?
+            .map_err(|error| classify(&store, &error))
+            .map_err(|CallFailure { kind, backtrace }| StartError::Failed(kind, backtrace))?
             .map_err(|message| StartError::Settings(printable(&message, MAX_MESSAGE_BYTES)))?;
         if handle_response.is_some() && !grants.responses {
             return Err(StartError::ResponsesNotGranted);
@@ -156,6 +158,7 @@ impl RequestModule {
             handle_response,
             ticker,
             is_usable: true,
+            backtrace: PluginBacktrace::default(),
             client,
         })
     }
@@ -228,6 +231,11 @@ impl RequestInstance {
         self.is_usable
     }
 
+    /// Returns where the instance was stopped. It is empty while the instance is usable.
+    pub fn backtrace(&self) -> &PluginBacktrace {
+        &self.backtrace
+    }
+
     /// Returns the size of the instance's memories and tables, which never shrinks.
     pub fn memory_bytes(&self) -> u64 {
         self.store.data().limiter.held()
@@ -246,7 +254,9 @@ impl RequestInstance {
         };
         let (result,) = result.map_err(|error| {
             self.is_usable = false;
-            classify(&self.store, &error)
+            let failure = classify(&self.store, &error);
+            self.backtrace = failure.backtrace;
+            failure.kind
         })?;
         let call = self.store.data();
         if call.granted.as_ref().is_some_and(|granted| granted.has_timed_out) {

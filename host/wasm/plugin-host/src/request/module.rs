@@ -10,6 +10,7 @@ use crate::{
     image::TrustedImage,
     inspect::ComponentShape,
     load::{self, HostError, LoadErrorReason, Purity},
+    network,
     plugin::LoadedPlugin,
     request::abi::HandlerIndices,
     ticker::Ticker,
@@ -84,7 +85,7 @@ impl RequestEngine {
                 "it does not export `request-handler`",
             )));
         }
-        let pre = self.linker.instantiate_pre(component).map_err(LoadErrorReason::Type)?;
+        let pre = network::link(&self.linker, component).map_err(LoadErrorReason::Type)?;
         let indices = HandlerIndices::new(&pre).map_err(LoadErrorReason::Type)?;
         Ok(RequestModule {
             digest,

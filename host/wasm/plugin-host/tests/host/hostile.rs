@@ -369,7 +369,7 @@ fn limits_apply_during_configure() {
             &short_timeout(json!({ "on_configure": fault })),
         );
         match loaded.unwrap_err().reason {
-            LoadErrorReason::Start(kind) => assert_eq!(kind, limit),
+            LoadErrorReason::Start(kind, _) => assert_eq!(kind, limit),
             other => panic!("{fault}: {other:?}"),
         }
     }
@@ -390,7 +390,7 @@ fn initial_memory_above_the_limit_is_a_memory_limit_failure() {
         .unwrap_err()
         .reason
     {
-        LoadErrorReason::Start(kind) => assert_eq!(kind, PluginFailureKind::MemoryLimit { limit_bytes: 64 << 10 }),
+        LoadErrorReason::Start(kind, _) => assert_eq!(kind, PluginFailureKind::MemoryLimit { limit_bytes: 64 << 10 }),
         other => panic!("{other:?}"),
     }
 }

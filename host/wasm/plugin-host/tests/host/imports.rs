@@ -50,8 +50,8 @@ fn exporting(version: &str, parameters: &str) -> String {
 fn rejects_unsupported_imports_by_name() {
     for name in [
         "evil:plugin/backdoor@0.1.0",
-        "wasi:sockets/tcp@0.2.6",
-        "wasi:http/outgoing-handler@0.2.6",
+        "wasi:sockets/types@0.3.0",
+        "wasi:keyvalue/store@0.2.0",
         "wasi:cli/environment@0.3.0",
         "haptic:plugin/secrets@1.0.0",
     ] {

@@ -68,7 +68,7 @@ fn load_failure_under(guest: &str, settings: &PluginSettings) -> PluginFailureKi
     let error = error.err().unwrap_or_else(|| panic!("{guest} was loaded"));
     assert!(error.plugin.starts_with(guest));
     match error.reason {
-        LoadErrorReason::Start(kind) => kind,
+        LoadErrorReason::Start(kind, _) => kind,
         other => panic!("{guest}: {other:?}"),
     }
 }

@@ -360,7 +360,7 @@ fn start_reports_rejected_settings_and_failures() {
     );
     let looping = error(options(json!({ "on_configure": "loop" })), soon());
     assert!(
-        matches!(looping, StartError::Failed(PluginFailureKind::Timeout { .. })),
+        matches!(looping, StartError::Failed(PluginFailureKind::Timeout { .. }, _)),
         "{looping}"
     );
     let small = error(
@@ -371,7 +371,7 @@ fn start_reports_rejected_settings_and_failures() {
         far(),
     );
     assert!(
-        matches!(small, StartError::Failed(PluginFailureKind::MemoryLimit { .. })),
+        matches!(small, StartError::Failed(PluginFailureKind::MemoryLimit { .. }, _)),
         "{small}"
     );
 }
@@ -383,7 +383,7 @@ fn compiles_only_request_handlers() {
     assert!(matches!(error(b"text"), LoadErrorReason::NotAComponent(_)));
     assert!(matches!(error(b"\0asm\x01\0\0\0"), LoadErrorReason::CoreModule));
     assert!(matches!(error(&wat::component("honest")), LoadErrorReason::Type(_)));
-    let foreign = wat::parse(r#"(component (import "wasi:sockets/tcp@0.2.6" (instance (export "open" (func)))))"#);
+    let foreign = wat::parse(r#"(component (import "acme:sockets/tcp@0.2.6" (instance (export "open" (func)))))"#);
     assert!(matches!(error(&foreign), LoadErrorReason::ForeignImports(_)));
     let costly = wat::parse(&format!(
         "(component (core module (type (func (result {})))))",
@@ -406,7 +406,10 @@ fn load_rejects_a_handler_with_the_wrong_types() {
         .load(&unique("mistyped"), &component, None, &PluginSettings::default())
         .unwrap_err();
     assert!(
-        matches!(error.reason, LoadErrorReason::Start(PluginFailureKind::Contract { .. })),
+        matches!(
+            error.reason,
+            LoadErrorReason::Start(PluginFailureKind::Contract { .. }, _)
+        ),
         "{error}"
     );
 }
@@ -462,7 +465,7 @@ fn trial_reports_errors_of_the_start_and_the_response_phase() {
         Err(TrialError::Start(StartError::Settings(_)))
     ));
     let traps = options(json!({ "on_configure": "trap" }));
-    assert!(matches!(trial(traps), Err(TrialError::Start(StartError::Failed(_)))));
+    assert!(matches!(trial(traps), Err(TrialError::Start(StartError::Failed(..)))));
 }
 
 #[test]

@@ -40,3 +40,25 @@ pub(crate) fn text(name: &str) -> String {
     let file = repository_path(format!("tests/guests/wat/{name}.wat"));
     fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
 }
+
+/// The parts that `counter.wat` leaves open.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Counter<'a> {
+    pub(crate) imports: &'a str,
+    pub(crate) with: &'a str,
+    pub(crate) fields: &'a str,
+    pub(crate) configure: &'a str,
+}
+
+impl Counter<'_> {
+    pub(crate) fn assemble(self) -> Vec<u8> {
+        let whole = text("counter");
+        let (_, component) = whole.split_once("\n(component").unwrap();
+        let component = component
+            .replace("@imports@", self.imports)
+            .replace("@with@", self.with)
+            .replace("@fields@", self.fields)
+            .replace("@configure@", self.configure);
+        parse(&format!("(component{component}"))
+    }
+}

@@ -33,9 +33,23 @@ pub(super) fn section(server: &Type, bind: &Type) -> Type {
         ("timeouts", Type::map(Type::choice(TIMEOUTS), Integer)),
         ("options", Text.list()),
         ("directives", Text.list()),
+        ("defaults", Type::object([("name", Text), ("directives", Text.list())])),
         ("servers", server.clone().list()),
         ("binds", bind.clone().list()),
     ])
+}
+
+pub(super) fn directive() -> Type {
+    Type::object([
+        ("keyword", Text),
+        ("words", Text.list()),
+        ("text", Text),
+        ("section", section_identity()),
+    ])
+}
+
+pub(super) fn global() -> Type {
+    Type::object([("directives", Text.list())])
 }
 
 pub(super) fn server() -> Type {
@@ -52,11 +66,15 @@ fn line_fields() -> [(&'static str, Type); 5] {
     let versions = TlsVersion::ALL.iter().map(|version| version.name());
     [
         ("address", Text),
-        ("section", Type::object([("kind", section_kind()), ("name", Text)])),
+        ("section", section_identity()),
         ("ssl", Boolean),
         ("minTlsVersion", Type::choice(versions.chain([""]))),
         ("options", Type::map(Type::Word(Vocabulary::LineOptions), Text)),
     ]
+}
+
+fn section_identity() -> Type {
+    Type::object([("kind", section_kind()), ("name", Text)])
 }
 
 fn section_kind() -> Type {

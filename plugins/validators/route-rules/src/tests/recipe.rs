@@ -1,5 +1,7 @@
 //! The rules of the recipe.
 
+use haptic_plugin_sdk::File;
+
 use super::*;
 
 const RECIPE: &str = include_str!("../../../../../docs/recipes/route-rules.md");
@@ -94,7 +96,11 @@ fn only_a_challenge_may_be_open_also_while_its_service_is_missing() {
 #[test]
 fn the_bundled_libraries_satisfy_the_config_rules() {
     assert!(BUNDLED.contains("\nbackend haptic-remote-unverified"));
-    assert_eq!(violated("configRules", &testing::rendered_output(BUNDLED)), [""; 0]);
+    let mut request = testing::rendered_output(BUNDLED);
+    request
+        .files
+        .push(File::in_memory("ssl/https.crtlist", "ssl/shop.pem shop.example\n"));
+    assert_eq!(violated("configRules", &request), [""; 0]);
 }
 
 #[test]

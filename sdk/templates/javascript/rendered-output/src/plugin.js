@@ -1,11 +1,10 @@
 // Rejects forbidden directives in `haproxy.cfg`.
 
-import { ConfigError, Report, lines, options } from './haptic-plugin.js';
+import { ConfigError, Report, options } from './haptic-plugin.js';
+import { sections } from './haptic-view.js';
 
 /** Limits the report to a readable size. */
 const MAX_FINDINGS = 20;
-
-const SPACES = [9, 13, 32];
 
 /** The validator, created from the plugin's `config`. */
 export class Validator {
@@ -17,25 +16,28 @@ export class Validator {
     if (!forbidden.every((word) => typeof word === 'string' && word !== '')) {
       throw new ConfigError('`forbidden` must contain only non-empty strings');
     }
-    this.#forbidden = forbidden.map((word) => ({ word, bytes: new TextEncoder().encode(word) }));
+    this.#forbidden = new Set(forbidden);
   }
 
   /** Validates one render. The same request must always produce the same report. */
-  validate({ config }) {
+  validate(request) {
     const report = new Report();
-    for (const line of lines(config)) {
-      const start = line.text.findIndex((byte) => !SPACES.includes(byte));
-      if (start === -1) continue;
-      const found = this.#forbidden.find(({ bytes }) => begins(line.text, start, bytes));
-      if (found) report.error(line.at(start), `\`${found.word}\` must not be used here; remove the line`);
-      if (report.errors.length >= MAX_FINDINGS) break;
+    // A line can be in several sections through `defaults`, and in several variants through `.if`.
+    const reported = new Set();
+    const reject = (line, column, message) => {
+      if (reported.has(line) || reported.size >= MAX_FINDINGS) return;
+      reported.add(line);
+      report.error({ path: request.config.path, line, column }, message);
+    };
+
+    for (const section of sections(request)) {
+      // What the view cannot know must not pass.
+      for (const { reason } of section.unknown) reject(section.line, 0, `this section cannot be checked, because ${reason}`);
+
+      for (const { words, line, column } of section.variants.flatMap((variant) => variant.directives)) {
+        if (this.#forbidden.has(words[0])) reject(line, column, `\`${words[0]}\` must not be used here; remove the line`);
+      }
     }
     return report;
   }
-}
-
-/** Returns whether `text` has `word` at `start`, followed by whitespace or the end of the line. */
-function begins(text, start, word) {
-  const end = start + word.length;
-  return (end === text.length || SPACES.includes(text[end])) && word.every((byte, index) => text[start + index] === byte);
 }

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, Lines, PluginError, Report};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// Limits the report to a readable size.
@@ -15,7 +16,7 @@ pub struct Validator {
 }
 
 /// The plugin's `config`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// The maximum line length in bytes. Defaults to 120.
@@ -60,6 +61,7 @@ impl AuxiliaryFileValidator for Validator {
 }
 
 haptic_plugin_sdk::export! { auxiliary_file: Validator }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 use haptic_plugin_sdk::{Arguments, Filter, FilterError, TemplateFilters};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -16,7 +17,7 @@ pub struct Filters {
 }
 
 /// The plugin's `config`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// The suffix for truncated strings. Defaults to `...`.
@@ -62,6 +63,7 @@ impl TemplateFilters for Filters {
 }
 
 haptic_plugin_sdk::export! { template_filters: Filters }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {

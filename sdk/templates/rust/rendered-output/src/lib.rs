@@ -3,7 +3,10 @@
 //! Plugins do not need unsafe code.
 #![forbid(unsafe_code)]
 
-use haptic_plugin_sdk::{Lines, PluginError, RenderedOutput, RenderedOutputValidator, Report};
+use std::collections::BTreeMap;
+
+use haptic_plugin_sdk::{HaproxyConfig, PluginError, RenderedOutput, RenderedOutputValidator, Report};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// Limits the report to a readable size.
@@ -15,7 +18,7 @@ pub struct Validator {
 }
 
 /// The plugin's `config`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {
     /// The keywords that must not start a line. Defaults to `debug`.
@@ -41,36 +44,37 @@ impl RenderedOutputValidator for Validator {
     }
 
     fn validate(&self, request: &RenderedOutput) -> Result<Report, PluginError> {
-        let file = &request.config;
-        let mut report = Report::default();
-        let mut lines = Lines::of(file);
-        while report.errors().len() < MAX_FINDINGS
-            && let Some(line) = lines.next_line()
-        {
-            let is_space = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r');
-            let start = line
-                .text
-                .iter()
-                .position(|byte| !is_space(byte))
-                .unwrap_or(line.text.len());
-            let word = line.text[start..].split(is_space).next().unwrap_or_default();
-            if let Some(word) = self
-                .config
-                .forbidden
-                .iter()
-                .find(|forbidden| forbidden.as_bytes() == word)
-            {
-                report.error(
-                    line.at(start).of(file),
-                    format!("`{word}` must not be used here; remove the line"),
-                );
+        let config = HaproxyConfig::of(request);
+        // A line can be in several sections through `defaults`, and in several variants through `.if`.
+        let mut errors = BTreeMap::new();
+        for section in config.sections() {
+            // What the view cannot know must not pass.
+            if let Some(unknown) = section.unknown() {
+                let message = format!("this section cannot be checked, because {unknown}");
+                errors.insert(section.line(), (section.position(), message));
             }
+
+            for variant in section.effective()? {
+                for line in variant
+                    .lines()
+                    .filter(|line| self.config.forbidden.contains(&line.words[0]))
+                {
+                    let message = format!("`{}` must not be used here; remove the line", line.words[0]);
+                    errors.insert(line.line, (section.position_at(line.line, line.column), message));
+                }
+            }
+        }
+
+        let mut report = Report::default();
+        for (position, message) in errors.into_values().take(MAX_FINDINGS) {
+            report.error(position, message);
         }
         Ok(report)
     }
 }
 
 haptic_plugin_sdk::export! { rendered_output: Validator }
+haptic_plugin_sdk::schemas! { config: Config }
 
 #[cfg(test)]
 mod tests {

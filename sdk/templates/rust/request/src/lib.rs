@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 use haptic_plugin_sdk::{Decision, Edits, HeaderEdit, PluginError, Request, RequestHandler, Response};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// The request handler of one policy.
@@ -13,7 +14,7 @@ pub struct Handler {
 }
 
 /// The operator's `config`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Config {
     /// The header with the client's version. Defaults to `x-client-version`.
@@ -21,7 +22,7 @@ pub struct Config {
 }
 
 /// A policy's `settings`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Settings {
     /// The oldest version that may continue. Defaults to 1.
@@ -69,6 +70,7 @@ fn parse_version(text: &str) -> Option<u32> {
 }
 
 haptic_plugin_sdk::export! { request: Handler }
+haptic_plugin_sdk::schemas! { config: Config, settings: Settings }
 
 #[cfg(test)]
 mod tests {

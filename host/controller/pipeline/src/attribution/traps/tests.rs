@@ -67,6 +67,7 @@ impl OutputValidators for Failing {
             warnings: Vec::new(),
             errors: Vec::new(),
             failure: condition(&text).then(|| PluginFailure {
+                backtrace: haptic_model::traits::PluginBacktrace::default(),
                 plugin: "rules".into(),
                 kind: self.kind.clone(),
             }),

@@ -10,6 +10,7 @@ use crate::testing::passing_gate;
 /// Returns the state of a plugin with a missing module, in generation `round`.
 fn missing(round: i64, wanted: &ModuleRequest) -> PluginState {
     PluginState {
+        last_failure: haptic_plugin_host::LastFailure::default(),
         namespace: "default".into(),
         name: "guard".into(),
         generation: Some(round),

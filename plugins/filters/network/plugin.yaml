@@ -1,0 +1,3 @@
+name: network
+language: rust
+description: Template filters for IP addresses and networks

@@ -1,0 +1,3 @@
+name: password
+language: rust
+description: Template filters for password hashes in userlists

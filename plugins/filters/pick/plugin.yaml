@@ -1,0 +1,3 @@
+name: pick
+language: rust
+description: Template filters for JSON Pointer, JSONPath and merge patches

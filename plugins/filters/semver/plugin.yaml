@@ -1,0 +1,3 @@
+name: semver
+language: rust
+description: Template filters for semantic versions

@@ -1,0 +1,3 @@
+name: certificates
+language: rust
+description: Validates PEM files with certificates and keys

@@ -1,0 +1,3 @@
+name: error-file
+language: rust
+description: Validates error pages

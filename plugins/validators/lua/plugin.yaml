@@ -1,0 +1,3 @@
+name: lua
+language: rust
+description: Validates Lua scripts

@@ -1,0 +1,3 @@
+name: maps
+language: rust
+description: Validates maps and pattern lists

@@ -1,0 +1,3 @@
+name: policy
+language: rust
+description: Forbids or requires directives, and enforces a minimum TLS version

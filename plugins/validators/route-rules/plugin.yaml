@@ -1,0 +1,3 @@
+name: route-rules
+language: rust
+description: Checks routes and haproxy.cfg against your rules in CEL

@@ -1,0 +1,3 @@
+name: spoe
+language: rust
+description: Validates SPOE configurations
