@@ -114,8 +114,9 @@ build-debug: plugins ## Build the debug binary with the built-in plugins
 	@$(RECORD_SOURCES)
 
 .PHONY: vet
-vet: ## Run go vet on the test cluster
+vet: build-debug ## Run go vet on the test cluster and on the Go plugins
 	tests/tools/install/cluster.sh $(TOOLS_ROOT) vet
+	tests/tools/vet-plugins.sh $(DEBUG) $(TOOLS_ROOT)
 
 .PHONY: deny
 deny: toolchain ## Check the licences, bans and sources of all Rust dependencies

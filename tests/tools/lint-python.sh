@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs ruff and mypy on the Python scripts in this directory, of the release and of the templates for requests and routes.
+# Runs ruff and mypy on the Python scripts in this directory, of the release and of the templates that are newer than these checks.
 # Installs the pinned versions in ROOT first.
 #
 # usage: lint-python.sh ROOT
@@ -23,6 +23,8 @@ mapfile -t scripts < <(find . ../../host/haptic/packaging -maxdepth 1 -name '*.p
 
 # The other templates are older too. The bindings exist only during a build.
 cd ../../sdk/templates/python
-"$ROOT/bin/ruff" check --quiet --no-cache request routes/src/plugin.py routes/src/haptic_routes.py routes/tests common/tests
+"$ROOT/bin/ruff" check --quiet --no-cache request routes/src/plugin.py routes/src/haptic_routes.py routes/tests common/tests \
+  rendered-output/src/haptic_view.py
 MYPYPATH=common/src "$ROOT/bin/mypy" --strict --follow-imports=silent --ignore-missing-imports --cache-dir "$ROOT/cache" request/src/*.py
 MYPYPATH=common/src "$ROOT/bin/mypy" --strict --follow-imports=silent --cache-dir "$ROOT/cache" routes/src/plugin.py routes/src/haptic_routes.py
+MYPYPATH=common/src "$ROOT/bin/mypy" --strict --follow-imports=silent --cache-dir "$ROOT/cache" rendered-output/src/haptic_view.py

@@ -85,7 +85,7 @@ impl Words {
                 if token.kind == TokenKind::Escape(0) {
                     nul.get_or_insert(self.bytes.len());
                 }
-                expansion = expansion.max(Expansion::of(&token, text));
+                expansion = expansion.max(Expansion::from_token(&token, text));
                 end_in_line = token.span.end;
                 self.push_decoded(token, text);
             }
@@ -190,7 +190,7 @@ impl Words {
 // === impl Expansion ===
 
 impl Expansion {
-    fn of(token: &Token, line: &[u8]) -> Self {
+    fn from_token(token: &Token, line: &[u8]) -> Self {
         if token.kind != TokenKind::Variable {
             return Self::Literal;
         }

@@ -15,7 +15,7 @@ use crate::{
     stats::{self, Samples},
 };
 
-const LIBRARY: &str = "github.com/santhosh-tekuri/jsonschema/v6@v6.0.3";
+const LIBRARY: &str = include_str!("go_library/library").trim_ascii();
 const FILES: usize = 20;
 const ROUNDS: usize = 11;
 
