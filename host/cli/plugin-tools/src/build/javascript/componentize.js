@@ -5,6 +5,7 @@ import { copyFile, writeFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 
 import { componentize } from '@bytecodealliance/componentize-js';
+import { _addPreopen } from '@bytecodealliance/preview2-shim/filesystem';
 import { parse } from 'acorn';
 import { build } from 'esbuild';
 import rewritePattern from 'regexpu-core';
@@ -55,6 +56,9 @@ async function writeEntry() {
   await writeFile('src/haptic-entry.js', lines.join('\n'));
   return resolve('src/haptic-entry.js');
 }
+
+// componentize-js reads the WIT through this shim, which opens no directory by default.
+_addPreopen(resolve('wit'), resolve('wit'));
 
 try {
   const { component } = await componentize({
