@@ -9,6 +9,9 @@ use super::{
 };
 use crate::{File, Position};
 
+/// HAProxy rejects a line with more than 64 words, so the rest of a far longer one needs no memory.
+const MAX_WORDS: usize = 4096;
+
 /// The words of one line, with quotes and escapes resolved and the comment removed. Reuse it across lines to avoid
 /// allocations.
 #[derive(Debug, Default)]
@@ -100,7 +103,7 @@ impl Words {
                 end,
                 expansion,
             });
-            if text.get(end_in_line) == Some(&b'\r') {
+            if text.get(end_in_line) == Some(&b'\r') || self.words.len() == MAX_WORDS {
                 return;
             }
         }
@@ -290,6 +293,11 @@ mod tests {
         assert_eq!(split(r"maxconn\x00x 1"), [word(1, "maxconn"), word(14, "1")]);
         assert_eq!(split(r#"a "" b"#), [word(1, "a")]);
         assert_eq!(split(r"a \x00b c"), [word(1, "a")]);
+    }
+
+    #[test]
+    fn a_line_that_haproxy_rejects_has_bounded_words() {
+        assert_eq!(split(&"a ".repeat(1 << 20)).len(), MAX_WORDS);
     }
 
     #[test]
