@@ -92,8 +92,14 @@ pub(super) fn cancellation(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut stopped = 0;
     let mut in_time = 0;
     for (sample, response) in fixture.samples.iter().zip(&fixture.results).take(ctx.pick(4, 1)) {
-        let subject = sample.with_content(mutate::filled(sample.content(), CANCELLATION_INPUT_BYTES));
-        let baseline = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
+        let mut subject = sample.with_content(mutate::filled(sample.content(), CANCELLATION_INPUT_BYTES));
+        let mut baseline = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
+        if baseline.report.failure.is_some() {
+            // The view of haproxy.cfg can reject the large input before the plugin runs.
+            subject = sample.with_content(sample.content().to_vec());
+            baseline = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
+        }
+
         // A zero timeout expires before the plugin's code runs. The others expire during the call.
         for part in [0, 1, 2, 4, 6] {
             let limits = Limits {
