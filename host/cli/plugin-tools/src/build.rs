@@ -70,7 +70,8 @@ enum BuildOutcome {
 
 impl BuildOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let project = ProjectDirectory::open(&self.dir)?;
+        let mut project = ProjectDirectory::open(&self.dir)?;
+        project.manifest.pure |= self.pure;
         let manifest = &project.manifest;
         let dir = project
             .dir
@@ -82,7 +83,7 @@ impl BuildOptions {
             !self.debug || manifest.language == Language::Rust,
             "only Rust writes line numbers into a module; remove --debug"
         );
-        let pure = self.pure || manifest.pure;
+        let pure = manifest.pure;
         let grants = manifest.request.clone().unwrap_or_default().grants;
         if grants.clock || grants.random {
             ensure!(

@@ -535,7 +535,8 @@ async fn push_authenticates_and_reports_errors() -> Result<()> {
     )?;
     let pushed = author.run_ok(&["push", &module, &image])?;
     ensure!(pushed.out.contains(&format!("  sha256: {digest}\n")), "{}", pushed.out);
-    ensure!(pushed.out.contains(&format!("    image: {image}\n")), "{}", pushed.out);
+    let by_digest = format!("    image: {}@sha256:", directory.image("acme/error-file"));
+    ensure!(pushed.out.contains(&by_digest), "{}", pushed.out);
     ensure!(
         pushed.out.contains("# To sign it: cosign sign --key cosign.key"),
         "{}",
@@ -549,7 +550,7 @@ async fn push_authenticates_and_reports_errors() -> Result<()> {
         "{pushed}"
     );
     ensure!(
-        pushed["manifest"]["spec"]["module"]["oci"]["image"] == image,
+        pushed["manifest"]["spec"]["module"]["oci"]["image"] == pushed["image"],
         "{pushed}"
     );
 
