@@ -16,7 +16,15 @@ use haptic_test_support::scratch_path;
 use crate::first_use::Directory;
 
 /// The commands that read no file, or only a kubeconfig or the directories that they manage.
-const WITHOUT_INPUT: [&str; 6] = ["agent", "crds", "doctor", "functions", "library list", "version"];
+const WITHOUT_INPUT: [&str; 7] = [
+    "agent",
+    "crds",
+    "doctor",
+    "functions",
+    "library list",
+    "plugin list",
+    "version",
+];
 
 /// A process that is killed when this value is dropped.
 struct Running(Child);

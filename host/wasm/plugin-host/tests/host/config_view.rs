@@ -82,11 +82,13 @@ fn a_section_inherits_exactly_the_lines_for_which_it_has_the_capability() {
         .chain(options)
         .collect();
 
+    // A line that HAProxy does not know at all would count as ignored on both sides.
+    let output = haproxy_output("listen", &lines);
+    assert!(!output.contains("unknown"), "{output}");
+
     let mut differences = Vec::new();
     for section in ["frontend", "backend"] {
         let output = haproxy_output(section, &lines);
-        assert!(!output.contains("unknown"), "{output}");
-
         for (number, line) in (3..).zip(&lines) {
             let is_ignored = output.contains(&format!("haproxy.cfg:{number}]"));
             if is_inherited(line, section) == is_ignored {

@@ -51,7 +51,7 @@ async fn example_serves_the_shop() -> Result<()> {
     let output =
         String::from_utf8(explain.output()?.stdout)?.replace(shop.address(1).trim_end_matches('1'), "127.0.0.");
     // The shop has a rule of its own, and the guide's configuration has none.
-    let (output, _) = output.split_once("\nyour own rules").unwrap_or((&output, ""));
+    let (output, _) = output.rsplit_once("  direct    no: ").unwrap_or((&output, ""));
     let listeners = &output[output.find("listener ").unwrap_or_default()..];
     assert!(
         listeners.starts_with("listener ") && GUIDE.contains(listeners),
