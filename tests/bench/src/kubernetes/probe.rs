@@ -31,7 +31,8 @@ const IDLE_WINDOW: Duration = Duration::from_secs(1);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 /// The number of routes whose status is read, because listing all would load the API server.
 const STATUS_SAMPLES: usize = 100;
-const STATUS_TIMEOUT: Duration = Duration::from_mins(5);
+/// On two cores, the API server accepts about 30 statuses of HTTPRoutes in a second.
+const STATUS_TIMEOUT: Duration = Duration::from_mins(45);
 const AGENT_METRICS: u16 = 5557;
 
 /// A running product and a client in its network namespace.

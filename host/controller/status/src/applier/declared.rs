@@ -6,6 +6,7 @@
 
 mod abandoned;
 mod installation;
+mod list_pace;
 mod objects;
 mod queue;
 mod recreations;
@@ -30,6 +31,7 @@ use tokio::{sync::watch, time::Instant};
 use crate::applier::{WriteSettings, inputs::StatusInputs};
 pub(super) use abandoned::report_abandoned;
 pub(super) use installation::Installation;
+use list_pace::ListPace;
 pub(super) use objects::ObjectWriter;
 use queue::Queue;
 use recreations::Recreations;
@@ -122,6 +124,7 @@ pub(super) struct Driver<W: Writer> {
     listed: BTreeSet<Arc<str>>,
     /// For each running list, the objects that were written since it started. Their listed state is outdated.
     listing: BTreeMap<Arc<str>, BTreeSet<ObjectKey>>,
+    list_pace: ListPace,
     failures: HashMap<ObjectKey, (u32, BackoffState)>,
     recreations: Recreations,
     /// The backoff and the end of the pause while the API server is unreachable or throttles.
@@ -156,6 +159,7 @@ impl<W: Writer> Driver<W> {
             live: HashMap::new(),
             listed: BTreeSet::new(),
             listing: BTreeMap::new(),
+            list_pace: ListPace::default(),
             failures: HashMap::new(),
             recreations: Recreations::new(settings.backoff),
             outage: (settings.failures(), Instant::now()),
@@ -184,7 +188,7 @@ impl<W: Writer> Driver<W> {
             }
             let now = Instant::now();
             while is_active && self.outage.1 <= now && requests.len() < MAX_CONCURRENT_REQUESTS {
-                let Some(key) = self.queue.start(now) else { break };
+                let Some(key) = self.next_key(now) else { break };
                 requests.push(self.request(key));
             }
             let has_room = is_active && requests.len() < MAX_CONCURRENT_REQUESTS;
@@ -255,9 +259,24 @@ impl<W: Writer> Driver<W> {
         }
     }
 
+    /// Takes the next key that is due, and postpones the lists that are in their pause.
+    fn next_key(&mut self, now: Instant) -> Option<ObjectKey> {
+        loop {
+            let key = self.queue.start(now)?;
+            match self.list_pace.paused_until(&key.resource, now) {
+                Some(end) if key.name.is_empty() => {
+                    self.queue.finish(&key);
+                    self.queue.add(key, end);
+                }
+                _ => return Some(key),
+            }
+        }
+    }
+
     fn request(&mut self, key: ObjectKey) -> BoxFuture<'static, Completed<W>> {
         let writer = self.writer.clone();
         if key.name.is_empty() {
+            self.list_pace.record_start(&key.resource, Instant::now());
             self.listing
                 .insert(key.resource.clone(), self.queue.running().cloned().collect());
             return async move {
@@ -285,6 +304,7 @@ impl<W: Writer> Driver<W> {
                 match listing {
                     Ok(listing) => {
                         self.succeeded(&key);
+                        self.list_pace.record_success(&key.resource, Instant::now());
                         self.apply_listing(&key.resource, listing, &outdated);
                     }
                     Err(error) => self.failed(key, &error),
