@@ -13,7 +13,6 @@ use haptic_e2e::{Curl, Echo, Load, Network, Target, eventually, get, within};
 use haptic_test_support::scratch_path;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use tokio::process::Child;
 
 use super::{
     FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, SEVENTH_RELEASE, SIXTH_RELEASE, THIRD_RELEASE,
@@ -32,7 +31,7 @@ const HOST: &str = "shop.localhost";
 /// The servers on the fixture's addresses. Only one test can have them at a time.
 struct Servers {
     _backends: Vec<Echo>,
-    _store: Option<Child>,
+    _store: Option<store::Store>,
     _claim: TcpListener,
 }
 

@@ -1,19 +1,33 @@
 //! Runs Valkey or Redis with the keys that a release has written.
 
-use std::{net::SocketAddr, path::Path, process::Stdio};
+use std::{
+    net::SocketAddr,
+    path::Path,
+    process::{Child, Command, Stdio},
+};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::eventually;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
-    process::{Child, Command},
 };
 
 use crate::product::read;
 
-/// Starts a store and runs the recorded commands. The store stops when the result is dropped.
-pub(super) async fn restore(commands: &Path, address: SocketAddr) -> Result<Child> {
+/// A running store. Dropping it waits for its exit, because the next test's connection to the same address could
+/// otherwise reach the dying process.
+pub(super) struct Store(Child);
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Starts a store and runs the recorded commands.
+pub(super) async fn restore(commands: &Path, address: SocketAddr) -> Result<Store> {
     let spawn = |program| {
         Command::new(program)
             .args([
@@ -25,8 +39,8 @@ pub(super) async fn restore(commands: &Path, address: SocketAddr) -> Result<Chil
                 "",
             ])
             .stdout(Stdio::null())
-            .kill_on_drop(true)
             .spawn()
+            .map(Store)
     };
     let server = spawn("valkey-server")
         .or_else(|_| spawn("redis-server"))
