@@ -109,6 +109,10 @@ spec:
                 description: The method of the authentication request. The default is GET. The value is one of get, head, post, put, patch, delete, options.
                 nullable: true
                 type: string
+              authProtocol:
+                description: With `envoy`, the service gets the request's own method, `Host`, `Authorization` and `authSentHeaders`. Only 200 allows the request, and the client gets any other response. The value is one of nginx, envoy.
+                nullable: true
+                type: string
               authRequestHeaders:
                 description: Sets headers of the authentication request.
                 items:
@@ -128,6 +132,13 @@ spec:
                 x-kubernetes-list-type: atomic
               authResponseHeaders:
                 description: Copies these headers from the authentication response to the request. The client's own are always removed. The entries are header or method names.
+                items:
+                  type: string
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              authSentHeaders:
+                description: 'The further headers of the request that the service gets with `auth-protocol: envoy`. The entries are header or method names.'
                 items:
                   type: string
                 nullable: true
@@ -328,11 +339,17 @@ spec:
                 nullable: true
                 type: string
               fixedResponseBody:
-                description: The body of the fixed response. It has no variables. The value is a text of at most 4096 bytes.
+                description: The body of the fixed response, of up to 128 KiB. It has no variables. The value is a text of at most 128 KiB.
                 type: string
               fixedResponseContentType:
                 description: The `Content-Type` of the fixed response. The default is `text/plain; charset=utf-8`. The value is one line of at most 1024 characters.
                 type: string
+              fixedResponseExempt:
+                description: The clients that reach the backend instead of getting the fixed response. The entries are IP addresses or networks such as 10.0.0.0/8.
+                items:
+                  type: string
+                type: array
+                x-kubernetes-list-type: atomic
               fixedResponseStatus:
                 description: Responds with this status instead of the backend, after the access control. The default is 200 if `fixedResponseBody` is set. The range is 200 to 599.
                 type: integer

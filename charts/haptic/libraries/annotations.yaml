@@ -16,6 +16,8 @@ spec:
     - annotation-routes
   extraContext:
     default_annotations: {}
+    platform_policies: []
+    trusted_cas: ''
     shared_secrets: []
     shared_services: []
     shared_configmaps: []
@@ -55,7 +57,7 @@ spec:
       lines:
         expected: lines of text
       body:
-        expected: a text of at most 4096 bytes
+        expected: a text of at most 128 KiB
       template:
         expected: one line of text with known variables
       url:
@@ -235,7 +237,7 @@ spec:
             text: Responds with this status instead of the backend, after the access control. The default is 200 if `fixed-response-body` is set.
           fixed-response-body:
             form: body
-            text: The body of the fixed response. It has no variables.
+            text: The body of the fixed response, of up to 128 KiB. It has no variables.
           fixed-response-content-type:
             form: text
             text: The `Content-Type` of the fixed response. The default is `text/plain; charset=utf-8`.
@@ -802,12 +804,124 @@ spec:
           error-service:
             form: service
             text: Serves the pages of `error-statuses` if there is no `fallback-service`. With the library `ingress-nginx`, it also serves a host's unmatched paths.
+          fixed-response-exempt:
+            form: networks
+            text: The clients that reach the backend instead of getting the fixed response.
+          auth-protocol:
+            values:
+              nginx: nginx
+              envoy: envoy
+            access: true
+            text: With `envoy`, the service gets the request's own method, `Host`, `Authorization` and `auth-sent-headers`. Only 200 allows the request, and the client gets any other response.
+          auth-sent-headers:
+            form: names
+            access: true
+            text: 'The further headers of the request that the service gets with `auth-protocol: envoy`.'
   extraContextSchema:
     default_annotations:
       description: Annotations of any loaded library that apply to every Ingress, unless it sets the same option itself.
       type: object
       additionalProperties:
         type: string
+    platform_policies:
+      description: The [policies that the platform owns](../operations/many-teams.md#policies), each for the routes that it selects.
+      type: array
+      maxItems: 1000
+      items:
+        type: object
+        required:
+        - name
+        - mode
+        - spec
+        properties:
+          name:
+            description: The name in findings and in `haptic explain`.
+            type: string
+            pattern: ^[a-z0-9][a-z0-9-]{0,62}$
+          mode:
+            description: A team can replace a `default`, but not what is `enforced`.
+            type: string
+            enum:
+            - default
+            - enforced
+          namespaces:
+            description: The only namespaces that it selects. A name may end with `*`.
+            type: array
+            minItems: 1
+            items:
+              type: string
+              pattern: ^([a-z0-9-]*[*]|[a-z0-9-]+)$
+          excluded_namespaces:
+            description: The namespaces that it does not select.
+            type: array
+            items:
+              type: string
+              pattern: ^([a-z0-9-]*[*]|[a-z0-9-]+)$
+          namespace_selector:
+            description: The labels that the route's Namespace must have.
+            type: object
+            properties:
+              matchLabels:
+                type: object
+                additionalProperties:
+                  type: string
+              matchExpressions:
+                type: array
+                items:
+                  type: object
+                  required:
+                  - key
+                  - operator
+                  properties:
+                    key:
+                      type: string
+                    operator:
+                      type: string
+                      enum:
+                      - In
+                      - NotIn
+                      - Exists
+                      - DoesNotExist
+                    values:
+                      type: array
+                      items:
+                        type: string
+          route_selector:
+            description: The labels that the route's own object must have. An enforced policy cannot have this.
+            type: object
+            properties:
+              matchLabels:
+                type: object
+                additionalProperties:
+                  type: string
+              matchExpressions:
+                type: array
+                items:
+                  type: object
+                  required:
+                  - key
+                  - operator
+                  properties:
+                    key:
+                      type: string
+                    operator:
+                      type: string
+                      enum:
+                      - In
+                      - NotIn
+                      - Exists
+                      - DoesNotExist
+                    values:
+                      type: array
+                      items:
+                        type: string
+          spec:
+            description: The fields of a RoutePolicy.
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+    trusted_cas:
+      description: Your company's CAs as PEM. They add to the system's CAs for `auth-url`, mirrors, ExternalNames and BackendTLSPolicies.
+      type: string
     shared_secrets:
       description: The Secrets that annotations in other namespaces may use, as `NAMESPACE/NAME`, `NAMESPACE/*` or `*`.
       type: array

@@ -6,6 +6,10 @@ metadata:
 spec:
   revision: '1'
   templateSnippets:
+    _gateway-alpn-entry:
+      template: |
+        {# Declares the crt-list `entry` of a listener that names its ALPN protocols. #}
+        {{ crt_list_entry(entry.list, entry.pem, sni=entry.sni, options="alpn " ~ entry.protocols) }}
     _gateway-binds:
       template: |
         {# `binds([gateway, port], frontend, wanted)` prints the bind lines for the modes in `wanted`. Each port is a unit, so that one
@@ -21,7 +25,7 @@ spec:
           {% set list = port.files ~ "_" ~ mode ~ ".crtlist" %}
           {% set default = collected("gateway-default-certificates", id, port.port, mode) | first %}
           {% set tls.options = {"ssl": true, "crt_list": crt_list_file(list), "strict_sni": not default,
-              "alpn": alpn if mode == "https" else none, "no_alpn": mode != "https"} %}
+              "alpn": alpn if mode == "https" else none, "no_alpn": mode != "https" and "alpn" not in bind_options.tls | split} %}
           {% if port.minimum_tls_version and port.minimum_tls_version > minimum_tls_version | default("") %}
             {% set tls.options = dict(tls.options, ssl_min_ver=port.minimum_tls_version) %}
           {% endif %}
@@ -30,8 +34,8 @@ spec:
                HAProxy sets the default only when it loads, and the comment causes the reload. #}
             {% set first = port.files ~ "_" ~ mode ~ "_default.crtlist" %}
             {% set tls.options = dict(tls.options, **{"crt-list": crt_list_file(first)}) %}
-            {{- crt_list_entry(first, default, sni=["*"]) }}
-          # default certificate {{ (default | sha256)[:16] }}
+            {{- crt_list_entry(first, default.path, sni=["*"], **({"options": "alpn " ~ default.protocols} if default.protocols else {})) }}
+          # default certificate {{ ((default.path ~ (default.protocols or "")) | sha256)[:16] }}
           {% endif %}
           {% if port.client_validation %}
             {% set required = port.client_validation != "AllowInsecureFallback" %}

@@ -396,6 +396,7 @@ spec:
         gateway_services:
           enabled: false
         default_annotations: false
+        platform_policies: []
       fixtures:
         gatewayclasses:
         - metadata:

@@ -34,7 +34,6 @@ spec:
           trim-path-slash: true
           https-redirect: tls
           redirect-by-own-tls: true
-          passthrough-address-lists: true
           default-backend-for-all: true
           basic-auth-forward: true
           affinity-private: true

@@ -181,6 +181,7 @@ spec:
       extraContext:
         ingress_controller: haptic.rs/ingress
         default_annotations: false
+        platform_policies: []
       fixtures:
         ingressclasses:
         - metadata:
@@ -392,7 +393,7 @@ spec:
         {% set first_lines %}{% if request.is_http %}{% include "_first-rules" %}{% endif %}{% endset %}
         {% set last_lines %}
           {% if external %}{% include "_external-name" %}{% endif +%}
-          {% if request.is_http %}{% include "_last-rules" %}{% endif %}
+          {% if request.is_http and not rules | dig("is_misdirected") %}{% include "_last-rules" %}{% endif %}
         {% endset %}
 
         {{ returns({"before": [first_lines ~ retries, rule_lines], "after": last_lines,
@@ -427,12 +428,6 @@ spec:
         {% if rules.note %}http-request set-header X-Haptic-Note {{ rules.note | log_format }}{% endif +%}
         {% for text in rules.directives or [] %}
         {{ text | raw }}
-        {% endfor %}
-        {% for name, networks in rules.networks or [] %}
-          {% for network in networks %}
-        acl {{ name }} src {{ network }}
-          {% endfor %}
-        tcp-request content reject {{ "if" if name == "deny-list" else "unless" }} {{ name }}
         {% endfor %}
         {% if rules.is_misdirected %}
         {% from "_reasons" import set_reason %}

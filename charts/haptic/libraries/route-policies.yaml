@@ -60,7 +60,9 @@ spec:
     _policy-waits:
       template: |
         {# The steps that the engine cannot do. The rules have no loop, so each object that may need a step has its own rules. #}
-        {% set outer = (["default_annotations"] if default_annotations else []) + (["the Gateway", "the ListenerSet"] if has_listeners else []) %}
+        {% set enforced = ["a platform policy"] * ([platform_policies | selectattr("mode", "eq", "enforced") | list | length, 8] | min) %}
+        {% set outer = (["default_annotations"] if default_annotations else []) + enforced
+            + (["the Gateway", "the ListenerSet"] if has_listeners else []) %}
         {% macro run_checks(object) %}
         # The checks of {{ object | split | words }} run in the request host.
         {% if "body" in request_plugin_features() %}
@@ -113,7 +115,7 @@ spec:
         {% elif verification == "any" %}
           server remote 0.0.0.0 ssl verify none sni var(txn.remote)
         {% elif verification == "system" %}
-          server remote 0.0.0.0 ssl sni var(txn.remote) verify required verifyhost invalid ca-file @system-ca
+          server remote 0.0.0.0 ssl sni var(txn.remote) verify required verifyhost invalid ca-file {{ collected("_trusted-cas") | first | default("@system-ca") }}
         {% else %}
           {% set pem = translate("haptic_stored_text", {"sources": [["secrets"] + verification.split("/")], "key": "ca.crt"}) %}
           {# A new file name reloads HAProxy, which ends the connections that a removed CA has verified. #}
@@ -156,7 +158,7 @@ spec:
         {# Exists only while a URL has the port `item[0]`, because HAProxy rejects `@system-ca` on a host without CAs. #}
         {# HAProxy verifies the SNI name. Without one, it would accept every name unless `verifyhost` is set. #}
         {{ server("port" ~ item[0], "0.0.0.0", item[0], weight=0,
-            ssl=true, sni="var(txn.remote)", verify="required", verifyhost="invalid", ca_file="@system-ca") }}
+            ssl=true, sni="var(txn.remote)", verify="required", verifyhost="invalid", ca_file=collected("_trusted-cas") | first | default("@system-ca")) }}
     _request-host-messages:
       template: |
         {# The host enforces each check's deadline. `timeout processing` covers a host that does not respond. #}

@@ -216,13 +216,30 @@ spec:
           end
         end
 
+        -- The engine of a 0.6.0 agent decides only on requests, so it gets the facts of `GET /` from the connection's client.
+        local function admit_as_request(txn)
+          local facts = "decision decision\n%s\n0\n\n1\n1.1\n\nGET\n1\n0\n0\n0\n1\n\n\nhttp\n\n\ntcp\n%s\n%s\n\n\n\n:\n1:/\n:\n/\n/\n2\n\r\n"
+          local result = engine.convert(facts:format(txn.sf:src(), txn:get_var("txn.route"), txn:get_var("txn.filters")))
+          if result:find("^forward") then txn:set_var("txn.is_admitted", 1) end
+        end
+
         core.register_converters("try_decision", engine.convert)
         core.register_action("find_route", { "tcp-req" }, action(engine.route_connection))
+        core.register_action("admit_connection", { "tcp-req" }, engine.admit_connection or admit_as_request)
         core.register_action("decide", { "http-req" }, action(engine.decide))
         core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
         core.register_action("review_response", { "http-res" }, engine.review_response)
         core.register_action("replace_error", { "http-res" }, action(engine.replace_error))
         core.register_action("edit_response", { "http-after-res" }, engine.edit_response)
+
+        -- A rule cannot send a body that exceeds a buffer. The rules for responses set the status and the headers.
+        core.register_service("send_stored_reply", "http", function(applet)
+          local body = engine.stored_body(applet:get_var("txn.stored_reply"))
+          applet:set_status(200)
+          applet:add_header("content-length", tostring(#body))
+          applet:start_response()
+          applet:send(body)
+        end)
 
         core.register_action("set_reply_status", { "http-after-res" }, function(txn)
           txn.http:res_set_status(tonumber(txn:get_var("txn.decision"):match("%d+")))
@@ -594,6 +611,9 @@ spec:
         http-request deny deny_status {{ status }} if { var(txn.decision) -m beg page={{ status }} }
           {% endif %}
         {% endfor %}
+        {% if decides %}
+        http-request use-service lua.send_stored_reply if { var(txn.stored_reply) -m found }
+        {% endif %}
         http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
         http-request deny deny_status 500 unless { var(txn.decision) -m beg {{ continues | words }} }
         # The edits of the request.
@@ -845,6 +865,23 @@ spec:
         {% macro route_connection(host) %}
         tcp-request content set-var(txn.host) {{ host | literal }}
         tcp-request content lua.find_route
+        {{ admit_connection() }}
+        {% endmacro %}
+
+        {# Prints the rules that apply the address lists and the connection limit of the route in `txn.route` and `txn.filters`. #}
+        {% macro admit_connection() %}
+        acl haptic_has_policy var(txn.filters) -m found
+        tcp-request content lua.admit_connection if haptic_has_policy
+        tcp-request content reject if haptic_has_policy !{ var(txn.is_admitted) -m found }
+        tcp-request content track-sc3 var(txn.connection_key) table haptic-connections if { var(txn.connection_limit) -m found }
+        tcp-request content reject if { sc_conn_cur(3),sub(txn.connection_limit) gt 0 }
+        {% endmacro %}
+
+        {# The same for the target in a variable. #}
+        {% macro admit_target(variable) %}
+        tcp-request content set-var(txn.route,ifnotempty) var({{ variable }}),field(2,|)
+        tcp-request content set-var(txn.filters,ifnotempty) var({{ variable }}),field(3,|,0)
+        {{ admit_connection() }}
         {% endmacro %}
     backends/30-routing:
       template: |

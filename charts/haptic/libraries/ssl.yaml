@@ -100,7 +100,7 @@ spec:
   templateSnippets:
     _tls-passthrough:
       template: |
-        {# Routes TLS connections by their SNI name. The map names a TCP backend, or `haptic-terminate` for the HTTPS frontend. #}
+        {# Routes TLS connections by their SNI name. The map has the target with a TCP backend, or `haptic-terminate` for the HTTPS frontend. #}
         {% from "log-macros" import log_connections %}
         {% set hosts = map_file("tls-hosts.map") %}
         frontend tls from haptic-tcp
@@ -114,8 +114,13 @@ spec:
           tcp-request content reject unless { req.ssl_hello_type 1 }
           tcp-request content set-var(sess.sni) req.ssl_sni,lower
           tcp-request content set-var(sess.parent) var(sess.sni),field(2,.,0)
-          tcp-request content set-var(sess.backend) str(*.),concat(,sess.parent),map_str({{ hosts }},haptic-terminate)
-          tcp-request content set-var(sess.backend) var(sess.sni),map_str({{ hosts }})
+          tcp-request content set-var(sess.target) str(*.),concat(,sess.parent),map_str({{ hosts }},haptic-terminate)
+          tcp-request content set-var(sess.target) var(sess.sni),map_str({{ hosts }})
+          tcp-request content set-var(sess.backend) var(sess.target),field(1,|)
+          {% if annotation_vocabularies is defined %}
+          {% from "_routing-rules" import admit_target %}
+          {{ admit_target("sess.target") }}
+          {% endif %}
           tcp-request content set-log-level silent if { var(sess.backend) -m str haptic-terminate }
           use_backend %[var(sess.backend)]
 

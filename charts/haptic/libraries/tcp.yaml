@@ -12,7 +12,7 @@ spec:
     tcp_services: {}
   extraContextSchema:
     tcp_services:
-      description: TCP services by name, each with `port`, `namespace`, `service`, `service_port` and `send_proxy`.
+      description: TCP services by name, each with `port`, `namespace`, `service` and `service_port`. `send_proxy`, `allow_list`, `deny_list` and `connection_limit` are optional.
       type: object
       propertyNames:
         pattern: ^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$
@@ -41,6 +41,20 @@ spec:
             pattern: ^[a-z0-9-]*[a-z][a-z0-9-]*$
           send_proxy:
             type: boolean
+          allow_list:
+            type: array
+            minItems: 1
+            items:
+              type: string
+              format: network
+          deny_list:
+            type: array
+            items:
+              type: string
+              format: network
+          connection_limit:
+            type: integer
+            minimum: 1
   templateSnippets:
     backends/70-tcp:
       template: |
@@ -67,6 +81,7 @@ spec:
       template: |
         {% from "log-macros" import log_connections %}
         {% from "_frontend" import ports_of %}
+        {% from "_routing-rules" import admit_target %}
         {% set ports = namespace(used=[http_port, extraContext | dig("https_port"), extraContext | dig("metrics_port")]) %}
         {% for name, entry in tcp_services | dictsort %}
         {% if entry.port in ports.used %}
@@ -80,5 +95,9 @@ spec:
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["namespace", entry.namespace, "word"], ["service", entry.service, "word"]]) }}
           {{ hook("frontend-tcp") }}
+          {% set target = translate("haptic_tcp_service", dict(entry, name=name)) %}
+          {% if target %}{% do map_entry("tcp-services.map", key=name, value=target, guard=true) %}{% endif +%}
+          tcp-request content set-var(txn.target) str({{ name }}),map_str({{ map_file("tcp-services.map") }})
+          {{ admit_target("txn.target") }}
           default_backend tcp-service:{{ name }}
         {% endfor %}

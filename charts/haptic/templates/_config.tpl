@@ -243,6 +243,11 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- $backend := $service.backend -}}
 {{- $_ := set $services $name (dict "port" $service.port "namespace" $backend.namespace "service" $backend.name
       "service_port" $backend.port "send_proxy" ($service.sendProxy | default false)) -}}
+{{- range $value, $field := dict "allowList" "allow_list" "denyList" "deny_list" "connectionLimit" "connection_limit" -}}
+{{- if not (kindIs "invalid" (get $service $value)) | and (hasKey $service $value) -}}
+{{- $_ := set (get $services $name) $field (get $service $value) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 {{- with $services -}}{{- $_ := set $own "tcp_services" . -}}{{- end -}}
 {{- range $key, $value := include "haptic.gatewayContext" . | fromYaml -}}{{- $_ := set $own $key $value -}}{{- end -}}

@@ -18,6 +18,9 @@ spec:
     units/00-haptic-defaults: {template: '{{ translate("haptic:units/00-haptic-defaults", none) }}'}
     _default-access: {template: '{{ translate("haptic:_default-access", item) }}'}
     _default-checks: {template: '{{ translate("haptic:_default-checks", item) }}'}
+    units/00-haptic-platform: {template: '{{ translate("haptic:units/00-haptic-platform", none) }}'}
+    _platform-namespace: {template: '{{ translate("haptic:_platform-namespace", item) }}'}
+    _platform-policy: {template: '{{ translate("haptic:_platform-policy", item) }}'}
     units/40-annotations: {template: '{{ translate("haptic:units/40-annotations", none) }}'}
     _oauth-request: {template: '{{ translate("haptic:_oauth-request", item) }}'}
     _oauth-proxies: {template: '{{ translate("haptic:_oauth-proxies", item) }}'}

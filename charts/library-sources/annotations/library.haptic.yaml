@@ -8,6 +8,8 @@ spec:
   requires: {libraries: [base, ingress, routing, route-policies, route-access, route-rules, annotation-routes]}
   extraContext:
     default_annotations: {}
+    platform_policies: []
+    trusted_cas: ""
     shared_secrets: []
     shared_services: []
     shared_configmaps: []
@@ -29,7 +31,7 @@ spec:
       origins: {expected: "`*`, or origins such as `https://app.example` or `https://*.example`, separated by commas"}
       text: {expected: one line of at most 1024 characters}
       lines: {expected: lines of text}
-      body: {expected: a text of at most 4096 bytes}
+      body: {expected: a text of at most 128 KiB}
       template: {expected: one line of text with known variables}
       url: {expected: "an http or https URL, which may have variables"}
       location: {expected: "a URL or a path, which may have variables"}
@@ -85,7 +87,7 @@ spec:
           https-redirect-code: {values: {"301": 301, "302": 302, "303": 303, "307": 307, "308": 308}, text: "The status of the HTTPS redirect. The default is 308."}
           https-redirect-port: {form: integer, min: 1, max: 65535, text: "The port in the HTTPS redirect. The default is the setting `public_https_port`."}
           fixed-response-status: {form: integer, min: 200, max: 599, text: "Responds with this status instead of the backend, after the access control. The default is 200 if `fixed-response-body` is set."}
-          fixed-response-body: {form: body, text: "The body of the fixed response. It has no variables."}
+          fixed-response-body: {form: body, text: "The body of the fixed response, of up to 128 KiB. It has no variables."}
           fixed-response-content-type: {form: text, text: "The `Content-Type` of the fixed response. The default is `text/plain; charset=utf-8`."}
           upstream-host: {form: template, text: "Replaces the `Host` header for the backend."}
           request-headers: {form: headers, text: "Sets request headers."}
@@ -227,11 +229,51 @@ spec:
           auth-cache-key: {form: template, text: "Reuses the authentication service's response for the requests of a route that have the same value, `Authorization` and `Cookie`. An empty value is never cached."}
           auth-cache-duration: {form: lifetimes, text: "The statuses that `auth-cache-key` reuses, and for how long. The default is `200 202 401 5m`."}
           error-service: {form: service, text: "Serves the pages of `error-statuses` if there is no `fallback-service`. With the library `ingress-nginx`, it also serves a host's unmatched paths."}
+          fixed-response-exempt: {form: networks, text: "The clients that reach the backend instead of getting the fixed response."}
+          auth-protocol: {values: {nginx: nginx, envoy: envoy}, access: true, text: "With `envoy`, the service gets the request's own method, `Host`, `Authorization` and `auth-sent-headers`. Only 200 allows the request, and the client gets any other response."}
+          auth-sent-headers: {form: names, access: true, text: "The further headers of the request that the service gets with `auth-protocol: envoy`."}
   extraContextSchema:
     default_annotations:
       description: Annotations of any loaded library that apply to every Ingress, unless it sets the same option itself.
       type: object
       additionalProperties: {type: string}
+    platform_policies:
+      description: The [policies that the platform owns](../operations/many-teams.md#policies), each for the routes that it selects.
+      type: array
+      maxItems: 1000
+      items:
+        type: object
+        required: [name, mode, spec]
+        properties:
+          name: {description: The name in findings and in `haptic explain`., type: string, pattern: "^[a-z0-9][a-z0-9-]{0,62}$"}
+          mode: {description: "A team can replace a `default`, but not what is `enforced`.", type: string, enum: [default, enforced]}
+          namespaces:
+            description: The only namespaces that it selects. A name may end with `*`.
+            type: array
+            minItems: 1
+            items: &namespace {type: string, pattern: "^([a-z0-9-]*[*]|[a-z0-9-]+)$"}
+          excluded_namespaces: {description: The namespaces that it does not select., type: array, items: *namespace}
+          namespace_selector: &selector
+            description: The labels that the route's Namespace must have.
+            type: object
+            properties:
+              matchLabels: {type: object, additionalProperties: {type: string}}
+              matchExpressions:
+                type: array
+                items:
+                  type: object
+                  required: [key, operator]
+                  properties:
+                    key: {type: string}
+                    operator: {type: string, enum: [In, NotIn, Exists, DoesNotExist]}
+                    values: {type: array, items: {type: string}}
+          route_selector:
+            <<: *selector
+            description: The labels that the route's own object must have. An enforced policy cannot have this.
+          spec: {description: The fields of a RoutePolicy., type: object, x-kubernetes-preserve-unknown-fields: true}
+    trusted_cas:
+      description: Your company's CAs as PEM. They add to the system's CAs for `auth-url`, mirrors, ExternalNames and BackendTLSPolicies.
+      type: string
     shared_secrets:
       description: The Secrets that annotations in other namespaces may use, as `NAMESPACE/NAME`, `NAMESPACE/*` or `*`.
       type: array

@@ -188,7 +188,7 @@ spec:
   validationTests:
     gateway-routes-need-a-grant-for-other-namespaces:
       # Pinned, so that the operator's settings cannot fail the library's own tests.
-      extraContext: {gateway_controller: haptic.rs/gateway, gateway_services: {enabled: false}, default_annotations: false}
+      extraContext: {gateway_controller: haptic.rs/gateway, gateway_services: {enabled: false}, default_annotations: false, platform_policies: []}
       fixtures:
         gatewayclasses: [{metadata: {name: test}, spec: {controllerName: haptic.rs/gateway}}]
         gateways:

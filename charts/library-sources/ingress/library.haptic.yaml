@@ -121,7 +121,7 @@ spec:
     ingress-prefix-matches-by-element:
       description: The prefix /foo matches /foo and /foo/x.
       # Pinned, so that the operator's settings cannot fail the library's own tests.
-      extraContext: {ingress_controller: haptic.rs/ingress, default_annotations: false}
+      extraContext: {ingress_controller: haptic.rs/ingress, default_annotations: false, platform_policies: []}
       fixtures: &shop
         ingressclasses:
           - {metadata: {name: haptic-test}, spec: {controller: haptic.rs/ingress}}

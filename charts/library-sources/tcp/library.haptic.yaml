@@ -10,7 +10,7 @@ spec:
     tcp_services: {}
   extraContextSchema:
     tcp_services:
-      description: TCP services by name, each with `port`, `namespace`, `service`, `service_port` and `send_proxy`.
+      description: TCP services by name, each with `port`, `namespace`, `service` and `service_port`. `send_proxy`, `allow_list`, `deny_list` and `connection_limit` are optional.
       type: object
       propertyNames: {pattern: "^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$"}
       additionalProperties:
@@ -22,3 +22,6 @@ spec:
           service: {type: string, pattern: "^[a-z0-9][a-z0-9-]{0,62}$"}
           service_port: {x-kubernetes-int-or-string: true, minimum: 1, maximum: 65535, pattern: "^[a-z0-9-]*[a-z][a-z0-9-]*$"}
           send_proxy: {type: boolean}
+          allow_list: {type: array, minItems: 1, items: {type: string, format: network}}
+          deny_list: {type: array, items: {type: string, format: network}}
+          connection_limit: {type: integer, minimum: 1}

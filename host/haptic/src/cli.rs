@@ -14,8 +14,8 @@ use crate::{
     agent::AgentOptions, crds::CrdsOptions, demo_secret::DemoSecret, diff::DiffOptions, docs::DocsOptions,
     doctor::DoctorOptions, echo::EchoBackend, exceptions::ExceptionsOptions, explain::ExplainOptions,
     init::InitOptions, library::LibraryCommand, preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions,
-    render::RenderOptions, request_host::RequestHostOptions, request_test::SandboxCommand, run::RunOptions,
-    show::ShowOptions, validate::ValidateOptions, webhook_configuration::WebhookConfigurationOptions,
+    render::RenderOptions, request_host::RequestHostOptions, request_test::SandboxCommand, routes::RoutesOptions,
+    run::RunOptions, show::ShowOptions, validate::ValidateOptions, webhook_configuration::WebhookConfigurationOptions,
 };
 
 /// Renders HAProxy configuration from Kubernetes resources, validates it, and deploys it without a reload whenever
@@ -39,7 +39,9 @@ pub(crate) enum Command {
     Validate(ValidateOptions),
     /// Render manifests and print the result
     Render(RenderOptions),
-    /// Show whether a change causes a reload, with the reasons and runtime commands
+    /// List the effective routes with their owners, backends, TLS and access control
+    Routes(RoutesOptions),
+    /// Show the routes that a change concerns, and whether it causes a reload
     Diff(DiffOptions),
     /// Print the existing violations of the rules as exceptions, to add to the configuration
     Exceptions(ExceptionsOptions),

@@ -1,24 +1,39 @@
-//! `haptic diff`, which predicts whether a change causes a reload.
+//! `haptic diff`, which shows the routes that a change concerns, and predicts whether it causes a reload.
 
-use std::{collections::BTreeSet, fmt::Write as _, path::PathBuf, process::ExitCode};
+mod changes;
+mod protection;
+mod report;
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+};
 
 use anyhow::Context as _;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use haptic_agent_api::AgentClient;
 use haptic_command::{
     failure,
     offline::{self, HaproxyChoice, Manifests},
-    output::{self, OutputOption},
+    output,
 };
-use haptic_haproxy::{
-    plan::{Baseline, Diff, Inventory, diff},
-    runtime::describe,
+use haptic_haproxy::plan::{Baseline, Inventory, diff};
+use haptic_model::{
+    FileKind, Finding, FindingCode, LISTS_ROUTES_SETTING, MinorVersion, Plan, Rendered, traits::RouteListOptions,
 };
-use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
 use haptic_pipeline::redact::{redact_json, redacted_about};
 use haptic_render::LastGood;
 
-use crate::stored_state;
+use self::changes::RouteChange;
+use crate::{
+    routes::{self, listed::ListedRoute},
+    stored_state,
+};
+
+/// The map with the options of the route list. HAProxy does not load it.
+const FACTS_MAP: &str = "maps/haptic-route-facts.map";
 
 #[derive(Args, Debug)]
 pub(crate) struct DiffOptions {
@@ -40,8 +55,27 @@ pub(crate) struct DiffOptions {
     /// Target HAProxy version, e.g. 3.2 [default: the version of the running or installed HAProxy]
     #[arg(long, value_name = "MAJOR.MINOR")]
     haproxy_version: Option<MinorVersion>,
-    #[command(flatten)]
-    output: OutputOption,
+    /// Exit with 1 if a request would no longer need a login, an address list, a firewall, a plugin or TLS
+    #[arg(long)]
+    fail_on_lost_protection: bool,
+    /// Output format; `markdown` has only the routes and the verdict
+    #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
+    output: Format,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum Format {
+    #[default]
+    Text,
+    Json,
+    Markdown,
+}
+
+/// The render of one side.
+struct Side {
+    rendered: Rendered,
+    routes: Vec<ListedRoute>,
+    decisions: LastGood,
 }
 
 struct Running {
@@ -69,25 +103,18 @@ impl DiffOptions {
         };
 
         // As in a controller, the new manifests are newcomers to the hosts that the earlier ones have.
-        let mut decisions = match &self.state {
-            Some(state) => stored_state::from_directory(state)?,
-            None => LastGood::default(),
+        let (running, earlier_routes, decisions) = match running.zip(self.state.as_deref()) {
+            Some((running, state)) => {
+                let decisions = stored_state::from_directory(state)?;
+                (Ok(running), served_routes(state, haproxy, &decisions), decisions)
+            }
+            None => match Side::render(&Manifests::new(self.from.clone()), haproxy, LastGood::default())? {
+                Ok(side) => (Ok(loaded(&side.rendered)), Some(side.routes), side.decisions),
+                Err(findings) => (Err(findings), None, LastGood::default()),
+            },
         };
-        let running = match running {
-            Some(running) => Ok(running),
-            None => Manifests::new(self.from.clone())
-                .render_with(haproxy, |_| {})?
-                .map(|(rendered, prepared)| {
-                    decisions = prepared.decisions;
-                    loaded(&rendered)
-                }),
-        };
-        let next = self
-            .manifests
-            .render_with(haproxy, |loaded| loaded.decisions = decisions)?;
-        let next = next.map(|(rendered, _)| rendered);
 
-        let (next, running) = match (next, running) {
+        let (next, running) = match (Side::render(&self.manifests, haproxy, decisions)?, running) {
             (Ok(next), Ok(running)) => (next, running),
             (next, running) => {
                 return self.fail(&offline::merged(
@@ -96,6 +123,10 @@ impl DiffOptions {
                 ));
             }
         };
+        let changes = earlier_routes.map(|earlier| changes::compare(&earlier, &next.routes));
+        let mut next = next.rendered;
+        next.findings.extend(self.check_protection(changes.as_deref()));
+
         let baseline = Baseline {
             plan: running.plan.as_ref(),
             haproxy,
@@ -106,25 +137,93 @@ impl DiffOptions {
             pending: None,
         };
         let difference = diff(&next.plan, &next.files, &baseline);
-        if self.output.is_json() {
-            let mut report = json(&difference, &next.findings);
-            redact_json(&mut report, &next.files);
-            output::print(&format!("{report:#}\n"));
-        } else {
-            output::print(&redacted_about(&next.files, &text(&difference)));
+        let listed = changes.as_deref().unwrap_or_default();
+        match self.output {
+            Format::Json => {
+                let mut report = report::json(changes.as_deref(), &difference, &next.findings);
+                redact_json(&mut report, &next.files);
+                output::print(&format!("{report:#}\n"));
+            }
+            Format::Text => output::print(&redacted_about(&next.files, &report::text(listed, &difference))),
+            Format::Markdown => output::print(&report::markdown(listed, &difference)),
         }
         Ok(offline::report(&next.findings))
     }
 
+    /// Returns the finding for unknown routes, or for lost protection if that must fail the command.
+    fn check_protection(&self, changes: Option<&[RouteChange]>) -> Option<Finding> {
+        let Some(changes) = changes else {
+            let message = "the routes are not compared, because the manifests of the running haptic do not render";
+            let finding = if self.fail_on_lost_protection {
+                Finding::error
+            } else {
+                Finding::warning
+            };
+            return Some(finding(FindingCode::InvalidManifest, message).hint("compare two directories with --from"));
+        };
+
+        let exposed = changes
+            .iter()
+            .filter(|change| !change.lost_protection.is_empty())
+            .count();
+        if exposed == 0 || !self.fail_on_lost_protection {
+            return None;
+        }
+        let message = format!("routes that lose protection: {exposed}");
+        let hint = "restore it, or run the command without --fail-on-lost-protection if that is intended";
+        Some(Finding::error(FindingCode::RefusedByValidator, message).hint(hint))
+    }
+
     /// Reports that one side does not render, so that there is no verdict.
     fn fail(&self, findings: &[Finding]) -> anyhow::Result<ExitCode> {
-        self.output.print(
-            &serde_json::json!({ "verdict": null, "findings": findings }),
-            String::new,
-        )?;
+        match self.output {
+            Format::Json => output::print_json(&serde_json::json!({ "verdict": null, "findings": findings }))?,
+            Format::Markdown => output::print("**The manifests do not render**, so the routes are unknown.\n"),
+            Format::Text => {}
+        }
         offline::print_findings(findings);
         Ok(failure::exit_code(findings, false))
     }
+}
+
+// === impl Side ===
+
+impl Side {
+    fn render(
+        manifests: &Manifests,
+        haproxy: MinorVersion,
+        decisions: LastGood,
+    ) -> anyhow::Result<Result<Self, Vec<Finding>>> {
+        let mut has_validators = false;
+        let result = manifests.render_with(haproxy, |loaded| {
+            has_validators = loaded.candidate.templates.extra_context[LISTS_ROUTES_SETTING] == true;
+            loaded.decisions = decisions;
+            loaded.request_route_list();
+        })?;
+        let (mut rendered, prepared) = match result {
+            Ok(render) => render,
+            Err(findings) => return Ok(Err(findings)),
+        };
+        let routes = routes::list(&rendered, &prepared, RouteListOptions::default())?;
+
+        // A controller renders this map only for validators.
+        if !has_validators {
+            Arc::make_mut(&mut rendered.files).remove(FACTS_MAP);
+            Arc::make_mut(&mut rendered.plan).files.remove(FACTS_MAP);
+        }
+        Ok(Ok(Self {
+            rendered,
+            routes,
+            decisions: prepared.decisions,
+        }))
+    }
+}
+
+/// Renders the manifests that a `haptic run` serves, and returns their routes.
+fn served_routes(state: &Path, haproxy: MinorVersion, decisions: &LastGood) -> Option<Vec<ListedRoute>> {
+    let paths = haptic_store::recorded_manifests(&state.join("last-good-manifests")).ok()?;
+    let side = Side::render(&Manifests::new(paths), haproxy, decisions.clone());
+    Some(side.ok()?.ok()?.routes)
 }
 
 /// Returns the state of a worker that has loaded this render.
@@ -153,7 +252,7 @@ fn loaded(rendered: &Rendered) -> Running {
     }
 }
 
-async fn running(state: &std::path::Path) -> anyhow::Result<Running> {
+async fn running(state: &Path) -> anyhow::Result<Running> {
     let socket = state.join("run/agent.sock");
     let response = AgentClient::unix(&socket)
         .state(true)
@@ -174,35 +273,5 @@ async fn running(state: &std::path::Path) -> anyhow::Result<Running> {
         haproxy: response.haproxy.map(|haproxy| haproxy.minor),
         pending_deletes: response.pending_deletes.into_iter().collect(),
         reload_pending: response.reload_pending,
-    })
-}
-
-/// Formats the verdict on the first line, followed by reasons, commands and files.
-fn text(difference: &Diff) -> String {
-    let mut text = format!("{}\n", difference.verdict);
-    for reason in difference.reasons.iter().chain(&difference.notes) {
-        let _ = writeln!(text, "  because {reason}");
-    }
-    for command in difference.ops.iter().flat_map(describe) {
-        let _ = writeln!(text, "  run {command}");
-    }
-    for path in &difference.changed_files {
-        let _ = writeln!(text, "  write {path}");
-    }
-    for path in &difference.removed_files {
-        let _ = writeln!(text, "  remove {path}");
-    }
-    text
-}
-
-fn json(difference: &Diff, findings: &[Finding]) -> serde_json::Value {
-    serde_json::json!({
-        "verdict": difference.verdict,
-        "reasons": difference.reasons,
-        "notes": difference.notes,
-        "ops": difference.ops,
-        "changedFiles": difference.changed_files,
-        "removedFiles": difference.removed_files,
-        "findings": findings,
     })
 }

@@ -119,7 +119,7 @@ impl DoctorOptions {
 }
 
 /// Returns the existing files in `KUBECONFIG`, or `~/.kube/config` if it is not set.
-fn default_kubeconfigs() -> Option<Vec<PathBuf>> {
+pub(crate) fn default_kubeconfigs() -> Option<Vec<PathBuf>> {
     let Some(list) = env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) else {
         return Some(vec![env::home_dir()?.join(".kube/config")]);
     };

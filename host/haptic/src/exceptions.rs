@@ -10,6 +10,7 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Loaded, Manifests},
     output::{self, OutputOption},
 };
+use haptic_kubernetes::ClusterAccess;
 use haptic_model::MinorVersion;
 use haptic_pipeline::rules::Violation;
 
@@ -99,8 +100,10 @@ impl ExceptionsOptions {
         if let Some(kubeconfig) = self.kubeconfig.clone() {
             let _progress = output::progress("reading the cluster's objects");
             let reader = ClusterReader {
-                kubeconfig,
-                context: self.context.clone(),
+                access: ClusterAccess::Kubeconfig {
+                    path: kubeconfig,
+                    context: self.context.clone(),
+                },
                 timeout: Duration::from_secs(self.patience),
             };
             let inventory = reader.read(&mut prepared, &loaded.candidate)?;

@@ -4,12 +4,13 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use haptic_command::{
-    failure::{self, NegativeResult},
-    offline::{self, HaproxyChoice, Manifests},
+    ORIGINS_SETTING, failure, offline,
     output::{self, OutputOption},
 };
 use haptic_explain::{Explainer, FaultsByBackend, RouteQuery};
 use haptic_pipeline::clock::WallClock;
+
+use crate::render_input::{InputRender, RenderInput};
 
 /// Show which object and template produced a configuration line, or how a request is routed.
 ///
@@ -18,7 +19,8 @@ use haptic_pipeline::clock::WallClock;
 /// text.
 ///
 /// `haptic explain DIR --host shop.example --path /cart` runs the request engine on the route maps. It shows the
-/// matching entry, its object, policies and servers, each step of the decision, and why an object is ignored.
+/// matching entry, its object, its options with their origins, its servers, each step of the decision, and why an
+/// object is ignored. With `--cluster` in the place of DIR, it reads the installed configuration and its objects.
 ///
 /// Credentials are masked, and files with private keys are not searched. A running controller offers the same queries
 /// on its status page and at /debug/explain.
@@ -28,9 +30,7 @@ use haptic_pipeline::clock::WallClock;
 #[command(group = ArgGroup::new("question").required(true).multiple(true).args(["line", "host", "path"]))]
 pub(crate) struct ExplainOptions {
     #[command(flatten)]
-    manifests: Manifests,
-    #[command(flatten)]
-    haproxy: HaproxyChoice,
+    input: RenderInput,
     /// Line number in haproxy.cfg, FILE:LINE, or text to find in the configuration, maps and crt-lists
     #[arg(long, value_name = "LINE|TEXT", conflicts_with_all = ["host", "path", "method", "header", "client"])]
     line: Option<String>,
@@ -60,10 +60,16 @@ impl ExplainOptions {
         let [host, path, method, client] =
             [&self.host, &self.path, &self.method, &self.client].map(|text| text.as_deref().unwrap_or_default());
         let request = RouteQuery::new(host, path).with(method, client, self.header.iter().map(String::as_str))?;
-        let binary = self.haproxy.find()?;
-        let minor = binary.minor;
-        let loaded = self.manifests.load()?.map_err(NegativeResult::from)?;
-        let (rendered, prepared) = loaded.render(minor)?.map_err(NegativeResult::from)?;
+        let InputRender {
+            loaded,
+            prepared,
+            rendered,
+        } = self.input.render(|loaded| {
+            if self.line.is_none() {
+                loaded.request_route_list();
+                loaded.candidate.templates.extra_context[ORIGINS_SETTING] = true.into();
+            }
+        })?;
         let snapshot = prepared.store.snapshot();
         let explained = Explainer {
             rendered: &rendered,

@@ -23,8 +23,10 @@ mod probe;
 mod process_metrics;
 mod rbac;
 mod render;
+mod render_input;
 mod request_host;
 mod request_test;
+mod routes;
 mod run;
 mod show;
 mod stored_state;
@@ -85,6 +87,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Validate(options) => options.run(),
         Command::Render(options) => options.run(),
+        Command::Routes(options) => options.run(),
         Command::Diff(options) => blocking(options.run()),
         Command::Show(options) => blocking(options.run()),
         Command::Explain(options) => options.run(),

@@ -15,6 +15,7 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Loaded, Prepared},
     output::{self, OutputOption},
 };
+use haptic_kubernetes::ClusterAccess;
 use haptic_model::{CONFIG_PATH, Finding, FindingCode, MinorVersion, translation};
 use haptic_pipeline::{
     config_check::{Cancellation, ConfigCheckers},
@@ -139,8 +140,10 @@ impl PreflightOptions {
         let inventory = if let Some(kubeconfig) = self.kubeconfig {
             let _progress = output::progress("reading the cluster's objects");
             let live = ClusterReader {
-                kubeconfig,
-                context: self.context,
+                access: ClusterAccess::Kubeconfig {
+                    path: kubeconfig,
+                    context: self.context,
+                },
                 timeout: Duration::from_secs(self.patience),
             };
             live.read(&mut prepared, &loaded.candidate)?

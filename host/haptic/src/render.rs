@@ -24,7 +24,7 @@ use haptic_pipeline::{
 };
 use serde_json::{Value, json};
 
-use crate::gitignore;
+use crate::{gitignore, routes};
 
 #[derive(Args, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
@@ -62,10 +62,9 @@ impl RenderOptions {
         let binary = self.haproxy.find()?;
         let minor = binary.minor;
         let adjust = |loaded: &mut Loaded| {
-            let candidate = &mut loaded.candidate;
-            candidate.templates.write_access.installation.standalone = !self.cluster;
+            loaded.candidate.templates.write_access.installation.standalone = !self.cluster;
             if self.routes {
-                candidate.templates.extra_context[haptic_model::LISTS_ROUTES_SETTING] = true.into();
+                loaded.request_route_list();
             }
         };
         let (rendered, prepared) = match self.manifests.render_with(minor, adjust)? {
@@ -132,9 +131,7 @@ impl RenderOptions {
 
 /// Returns the route list, as JSON and as text.
 fn route_list(rendered: &Rendered, prepared: &Prepared) -> anyhow::Result<(Value, String)> {
-    let lister = haptic_pipeline::routes::RouteLister::new(prepared.pipeline().validators.route_options());
-    let list = lister.list(rendered, &prepared.store.snapshot(), &prepared.renderer)?;
-    let text = String::from_utf8_lossy(&list.file().content).into_owned();
+    let text = routes::list_text(rendered, prepared, prepared.pipeline().validators.route_options())?;
     let routes = text
         .lines()
         .map(serde_json::from_str)

@@ -96,11 +96,16 @@ cases:
     ingresses:
       - {service: secure, annotations: {haproxy.org/ssl-passthrough: true, haproxy.org/allow-list: <net>.7}}
       - {host: deny.<host>, service: secure, annotations: {haproxy.org/ssl-passthrough: true, haproxy.org/deny-list: <net>.8}}
+      - host: other.<host>
+        service: secure
+        annotations: {haproxy-ingress.github.io/ssl-passthrough: true, haproxy-ingress.github.io/allowlist-source-range: <net>.7}
     requests:
       - {scheme: https, source: 7, expect: &passed {backend: secure, saw: {headers: {x-forwarded-for: null}}}}
       - {scheme: https, expect: &refused {status: 0, backend: none}}
       - {scheme: https, host: deny.<host>, expect: *passed}
       - {scheme: https, host: deny.<host>, source: 8, expect: *refused}
+      - {scheme: https, host: other.<host>, source: 7, expect: *passed}
+      - {scheme: https, host: other.<host>, expect: *refused}
       - {scheme: https, sni: "", expect: {status: {0: [0, 1], 403: [0, 1], 404: [0, 1], 421: [0, 1]}, backend: none}}
       - {scheme: http, expect: {status: {302: [0, 1], 308: [0, 1], 403: [0, 1]}, backend: none}}
   - name: client-address-headers

@@ -70,6 +70,16 @@ cases:
       - {scheme: http, expect: {status: 308, backend: none}}
       - {scheme: https, host: terminated.<host>, expect: {backend: app, saw: {headers: {x-forwarded-for: <client>}}}}
 
+  - name: passthrough-with-limits
+    settings: {tls_passthrough: true}
+    annotations: {ssl-passthrough: true, whitelist-source-range: <net>.7, limit-connections: 2}
+    service: secure
+    once: true
+    forbidden_findings: [RouteClosed]
+    requests:
+      - {scheme: https, expect: {status: 0, backend: none}}
+      - {scheme: https, http2: false, source: 7, concurrency: 4, headers: {Mock-Delay: 1000}, expect: {status: {200: 2, 0: 2}}}
+
   - name: timeouts
     ingresses:
       - {paths: [/both], annotations: {proxy-read-timeout: 1, proxy-send-timeout: 1, proxy-connect-timeout: 30}}

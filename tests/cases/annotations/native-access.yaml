@@ -226,6 +226,16 @@ cases:
       - {headers: *session, expect: {saw: {headers: {x-wanted: null, x-user: null}}}}
       - {expect: 401}
 
+  - name: auth-protocol-of-envoy
+    annotations: {auth-url: "http://<auth>/check$request_uri", auth-protocol: envoy, auth-sent-headers: Cookie}
+    requests:
+      - path: /a?b
+        method: DELETE
+        headers: {Cookie: session=alice, X-Other: private}
+        expect: {backend: app, auth: {method: DELETE, path: /check/a?b, headers: {host: <host>, x-other: null}}}
+      - {headers: {Cookie: session=moved}, expect: {status: 302, headers: {Location: "~."}, backend: none}}
+      - {expect: 401}
+
   - name: auth-service-is-unreachable
     annotations: {auth-url: "http://<dead>/verify", auth-signin: /login}
     requests:

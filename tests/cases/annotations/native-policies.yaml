@@ -255,6 +255,22 @@ cases:
       - {path: /down, expect: {status: 503, body: <h1>Later</h1>, headers: {Content-Type: text/html}, backend: none}}
       - {path: /empty, expect: {status: 204, body: "", backend: none}}
 
+  - name: maintenance-page
+    reload: true
+    alone: true
+    annotations:
+      fixed-response-status: 503
+      fixed-response-body: "<x8000><x8000><x8000><x8000><x8000>%[src]"
+      fixed-response-content-type: text/html
+      fixed-response-exempt: <net>.7
+      response-headers: "Retry-After: 60"
+    requests:
+      - expect: &maintenance
+          {status: 503, body: "<x8000><x8000><x8000><x8000><x8000>%[src]", headers: {Content-Type: text/html, Retry-After: "60"}, backend: none}
+      - {body: 100000, expect: *maintenance}
+      - {method: HEAD, expect: {status: 503, body: "", backend: none}}
+      - {source: 7, expect: {backend: app}}
+
   - name: preserve-path
     annotations: {preserve-path: true}
     ingresses:

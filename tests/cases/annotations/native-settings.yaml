@@ -116,7 +116,9 @@ cases:
     annotations: {tls-passthrough: true}
     ingresses:
       - {host: list.<host>, service: secure, annotations: {default-auth: false, tls-passthrough: true, allow-list: <net>.7}}
-    findings: [InvalidValue TLS passthrough, RouteClosed ingress-1, RouteClosed ingress-2]
+    findings: [InvalidValue TLS passthrough, RouteClosed ingress-1]
+    forbidden_findings: [RouteClosed ingress-2]
     requests:
-      - {scheme: https, expect: &closed {status: {0: [0, 1], 403: [0, 1]}, backend: none}}
-      - {scheme: https, host: list.<host>, expect: *closed}
+      - {scheme: https, expect: {status: {0: [0, 1], 403: [0, 1]}, backend: none}}
+      - {scheme: https, host: list.<host>, expect: {status: 0, backend: none}}
+      - {scheme: https, host: list.<host>, source: 7, expect: {backend: secure}}

@@ -93,3 +93,20 @@ cases:
     requests:
       - {path: [/ca, /skipped], headers: *alice, wait: true, expect: {backend: app}}
       - {path: /system, headers: *alice, expect: *unverified}
+
+  - name: trusted-cas
+    reload: true
+    settings: {trusted_cas: <server_ca>}
+    secrets: *cas
+    objects: [*vendor]
+    ingresses:
+      - {paths: [/login], annotations: {auth-url: *login}}
+      - {paths: [/wrong-name], annotations: {auth-url: "https://other.login.test:9443/verify"}}
+      - {paths: [/own-ca], annotations: {auth-url: *login, auth-ca-secret: wrong-ca}}
+      - {paths: [/mirror], annotations: {mirror-url: *shadow}}
+      - {paths: [/vendor], service: vendor, annotations: {backend-protocol: https}}
+    requests:
+      - {path: /login, headers: *alice, expect: {backend: app}}
+      - {path: [/wrong-name, /own-ca], headers: *alice, expect: *unverified}
+      - {path: /mirror, expect: {backend: app, mirror: {path: /copy}}}
+      - {path: /vendor, wait: true, expect: {backend: secure}}

@@ -79,6 +79,10 @@ kube-router: ## Build kube-router, which enforces NetworkPolicies in the test cl
 grpcurl:
 	tests/tools/install/grpcurl.sh $(TOOLS_ROOT)
 
+.PHONY: psql
+psql:
+	tests/tools/install/psql.sh $(HAPTIC_CACHE)/psql
+
 .PHONY: keycloak
 keycloak:
 	tests/tools/install/keycloak.sh $(HAPTIC_CACHE)/keycloak

@@ -18,7 +18,7 @@ pub mod route_policy;
 pub mod stand_ins;
 pub mod stop;
 
-pub use haptic_translator::VerifiedServer;
+pub use haptic_translator::{ORIGINS_SETTING, VerifiedServer};
 
 /// Exit codes, as documented in `--help`.
 pub mod exit {

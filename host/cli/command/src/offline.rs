@@ -239,21 +239,34 @@ impl Loaded {
         let prepared = self
             .prepare(&loader)
             .map_err(|errors| merged(self.findings.clone(), errors));
-        Ok(prepared.and_then(|mut prepared| {
-            let _progress = output::progress("rendering");
-            let mut memo = prepared.fetch_urls(haproxy, None);
-            let snapshot = prepared.store.snapshot();
-            let output = prepared
-                .pipeline()
-                .execute(&snapshot, haproxy, Exclusions::default(), &mut memo, now());
-            let output = output.map_err(|error| self.complete_findings(&prepared, error.findings))?;
-            prepared.decisions = output.last_good.only_decisions();
-            let rendered = Rendered {
-                findings: self.complete_findings(&prepared, output.findings),
-                ..output.rendered
-            };
-            Ok((rendered, prepared))
-        }))
+        Ok(prepared.and_then(|prepared| self.render_prepared(prepared, haproxy)))
+    }
+
+    /// Renders the objects of a store like [`Self::render`].
+    pub fn render_prepared(
+        &self,
+        mut prepared: Prepared,
+        haproxy: MinorVersion,
+    ) -> Result<(Rendered, Prepared), Vec<Finding>> {
+        let _progress = output::progress("rendering");
+        let mut memo = prepared.fetch_urls(haproxy, None);
+        let snapshot = prepared.store.snapshot();
+        let output = prepared
+            .pipeline()
+            .execute(&snapshot, haproxy, Exclusions::default(), &mut memo, now());
+        let output = output.map_err(|error| self.complete_findings(&prepared, error.findings))?;
+
+        prepared.decisions = output.last_good.only_decisions();
+        let rendered = Rendered {
+            findings: self.complete_findings(&prepared, output.findings),
+            ..output.rendered
+        };
+        Ok((rendered, prepared))
+    }
+
+    /// Makes the render keep what the route list needs.
+    pub fn request_route_list(&mut self) {
+        self.candidate.templates.extra_context[haptic_model::LISTS_ROUTES_SETTING] = true.into();
     }
 }
 
@@ -411,7 +424,7 @@ pub fn now() -> Now {
         .map_or(0, |since| since.as_secs()))
 }
 
-fn is_invalid_manifest(finding: &Finding) -> bool {
+pub fn is_invalid_manifest(finding: &Finding) -> bool {
     finding.code == FindingCode::InvalidManifest && finding.severity == Severity::Error
 }
 

@@ -8,7 +8,10 @@ mod traffic;
 
 use std::collections::BTreeSet;
 
-use haptic_util::json::{items, text};
+use haptic_util::{
+    json::{items, text},
+    labels,
+};
 use serde_json::{Value, json};
 
 use crate::{
@@ -252,21 +255,18 @@ impl PolicyConverter<'_> {
         named.retain(Value::is_object);
         let selectors = self.get("targetSelectors").clone();
         for (index, selector) in items(&selectors).iter().enumerate() {
-            let labels = selector["matchLabels"].as_object().into_iter().flatten();
             let selected = objects.iter().filter(|object| {
                 object["kind"] == selector["kind"]
                     && object["metadata"]["namespace"] == self.namespace
-                    && labels
-                        .clone()
-                        .all(|(key, value)| object["metadata"]["labels"][key] == *value)
+                    && labels::selects(selector, &object["metadata"]["labels"])
             });
             let count = named.len();
             named.extend(selected.map(|object| json!({ "kind": object["kind"], "name": object["metadata"]["name"] })));
-            self.note("a RoutePolicy has no selectors; add each new route to its targetRefs");
+            self.note("a RoutePolicy has no selectors; add each new route to its targetRefs, or use platform_policies");
             let is_plain = selector.as_object().is_some_and(|fields| {
                 fields
                     .keys()
-                    .all(|key| ["group", "kind", "matchLabels"].contains(&key.as_str()))
+                    .all(|key| ["group", "kind", "matchLabels", "matchExpressions"].contains(&key.as_str()))
             });
             if is_plain && named.len() > count {
                 self.take(&format!("targetSelectors/{index}"));

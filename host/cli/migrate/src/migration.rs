@@ -41,6 +41,17 @@ pub(crate) struct ReplacementConfig {
 
 const WATCH_NAMESPACE: &str = "--watch-namespace";
 
+/// Returns the values to add first. Once `allowed_names` is set, no further name is reported, so it comes last.
+fn first_step(missing: &Value) -> Value {
+    if let Some(hosts) = missing.get("shared_hosts") {
+        return json!({ "shared_hosts": hosts });
+    }
+    match missing["external_names"].get("allowed_networks") {
+        Some(networks) => json!({ "external_names": { "allowed_networks": networks } }),
+        None => missing.clone(),
+    }
+}
+
 // === impl Migration ===
 
 impl Migration<'_> {
@@ -183,12 +194,23 @@ impl Migration<'_> {
             .map(|ingress| ingress.object.clone())
             .collect();
         let mut rendered = preview.render(&settings.context(), &ingresses)?;
-        // A route that was closed for one reference may have further ones.
-        while settings.share_references(&rendered.findings, controller, &mut notes) {
-            rendered = preview.render(&settings.context(), &ingresses)?;
-        }
-        if let Some(values) = rendered.missing_values.take() {
-            settings.keep_traffic(&values, &mut notes);
+        // A route that was closed or skipped for one cause may have further ones.
+        let mut kept = Vec::new();
+        loop {
+            let is_shared = settings.share_references(&rendered.findings, controller, &mut notes)
+                || settings.allow_external_names(&rendered.findings, &mut notes);
+            if !is_shared {
+                let Some(values) = rendered
+                    .missing_values
+                    .as_ref()
+                    .map(first_step)
+                    .filter(|values| !kept.contains(values))
+                else {
+                    break;
+                };
+                settings.keep_traffic(&values, &mut notes);
+                kept.push(values);
+            }
             rendered = preview.render(&settings.context(), &ingresses)?;
         }
         let mut findings = rendered.findings;

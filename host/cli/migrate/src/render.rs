@@ -250,6 +250,8 @@ impl PreviewRenderer {
                 )
                 .map_err(|error| failed(error.findings))?;
             let mut findings = offline::merged(output.findings, prepared.store.findings());
+            // The input has no EndpointSlices.
+            findings.retain(|finding| !finding.has_detail("NoReadyEndpoints"));
             let missing_values = missing_values::find(&output.rendered.reports);
             if !self.placeholders.add_missing(&mut findings) {
                 return Ok(PreviewRender {

@@ -277,7 +277,9 @@ impl GlobalSettings {
     pub(crate) fn keep_traffic(&mut self, values: &Value, notes: &mut Vec<String>) {
         for (setting, lists) in values.as_object().into_iter().flatten() {
             for (key, list) in lists.as_object().into_iter().flatten() {
-                self.context[setting][key] = list.clone();
+                let known = items(&self.context[setting][key]).iter().chain(items(list));
+                let all: BTreeSet<_> = known.filter_map(Value::as_str).map(str::to_owned).collect();
+                self.context[setting][key] = json!(all);
             }
 
             let note = if setting == "shared_hosts" {
@@ -285,8 +287,24 @@ impl GlobalSettings {
             } else {
                 "external_names allows the private addresses and the names in URLs and ExternalNames; remove the public names, and what tenants must not reach"
             };
-            notes.push(note.to_owned());
+            if !notes.iter().any(|known| known == note) {
+                notes.push(note.to_owned());
+            }
         }
+    }
+
+    /// Allows the ExternalNames that lead into other namespaces, if there are any. Returns whether that is new.
+    pub(crate) fn allow_external_names(&mut self, findings: &[Finding], notes: &mut Vec<String>) -> bool {
+        let is_needed = findings.iter().any(|finding| finding.has_detail("OtherNamespace"));
+        if !is_needed || self.context["external_names"]["cross_namespace"] == true {
+            return false;
+        }
+
+        self.context["external_names"]["cross_namespace"] = true.into();
+        let note = "external_names.cross_namespace lets every namespace reach the Services of all others, \
+            because an ExternalName does";
+        notes.push(note.to_owned());
+        true
     }
 
     /// Returns `extraContext`.

@@ -154,7 +154,7 @@ pub(crate) fn candidate(
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
     let warnings = merged.check_names(&authors);
-    merged.locate_port_settings(&authors, raw);
+    merged.locate_settings(&authors, raw);
     // A user's schema for a bundled setting must not admit a value that the bundled templates would misread.
     for schemas in [&authors.bundled.schemas, &authors.own.schemas] {
         settings::normalize(schemas, &mut merged.extra_context);
@@ -335,10 +335,21 @@ impl Merged {
     }
 
     /// Lets the renderer's findings about a port point at the user's setting, or else at the configuration.
-    fn locate_port_settings(&mut self, layers: &Layers, config: &Arc<RawObject>) {
-        for name in self.extra_context.keys().filter(|name| name.ends_with("port")) {
+    fn locate_settings(&mut self, layers: &Layers, config: &Arc<RawObject>) {
+        for (name, value) in &self.extra_context {
+            // Only a port can be wrong although the operator has not set it.
+            if !name.ends_with("port") && !layers.own.settings.contains_key(name) {
+                continue;
+            }
             let path = setting_path(name);
             let raw = layers.own.last_with(&path).map_or(config, |(raw, _)| raw);
+
+            let items = value.as_array().into_iter().flatten().enumerate();
+            for (index, _) in items.filter(|(_, item)| item.is_object()) {
+                let item = [&path[..], &[Step::Item(index)]].concat();
+                self.sources
+                    .add(format!("extraContext.{name}[{index}]").into(), raw, item);
+            }
             self.sources.add(format!("extraContext.{name}").into(), raw, path);
         }
     }

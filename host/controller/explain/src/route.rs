@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use haptic_model::{BackendRecord, ObjectRef, PlanId, ProxyMode};
 use haptic_pipeline::{lookups::Lookups, redact::redacted_value};
 use haptic_route_reader::{FoundEntry, read_bounded};
+use route_model::OptionOrigin;
 use serde::Serialize;
 
 use crate::{Explainer, LineOrigin, RouteQuery, TemplateLine, notes::Note, trace};
@@ -47,6 +48,9 @@ pub struct Trace {
     /// What the route does to the request, in words.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<String>,
+    /// The route's options with their origins, if the render has requested those.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<OptionOrigin>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend: Option<RouteBackend>,
     /// The port in the host, if only a Gateway listens on it.
@@ -176,6 +180,9 @@ pub struct Candidate {
     pub conditions: Vec<String>,
     /// Empty if the candidate only points to a pattern in another entry.
     pub targets: Vec<CandidateTarget>,
+    /// The options of its targets with their origins, if the render has requested those.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<OptionOrigin>,
     /// The map entry. Its object is the first of those that share it.
     pub entry: RouteEntry,
     /// The regular expression that the path must match.

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use route_model::OptionOrigin;
+
 use crate::{
     LineMatch, LineOrigin, LineResult, RouteResult, TemplateLine,
     route::{Decision, ListenerRoutes, MatchKind, RouteBackend, RouteEntry},
@@ -89,6 +91,7 @@ impl fmt::Display for RouteResult {
             writeln!(f, "  by        {by}{pattern}")?;
         }
         write_list(f, "policies", &trace.policies)?;
+        write_options(f, &trace.options)?;
         if let Some(backend) = &trace.backend {
             write!(f, "{backend}")?;
         }
@@ -121,6 +124,11 @@ fn write_list(f: &mut fmt::Formatter<'_>, label: &str, items: &[String]) -> fmt:
         .try_for_each(|(label, item)| writeln!(f, "  {label:<9} {item}"))
 }
 
+fn write_options(f: &mut fmt::Formatter<'_>, options: &[OptionOrigin]) -> fmt::Result {
+    let describe = |OptionOrigin { field, value, origin }: &OptionOrigin| format!("{field}: {value}, from {origin}");
+    write_list(f, "options", &options.iter().map(describe).collect::<Vec<_>>())
+}
+
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_list(f, "steps", &self.steps)?;
@@ -139,6 +147,7 @@ impl fmt::Display for ListenerRoutes {
             }
             let entry = &candidate.entry;
             writeln!(f, "  entry     {}:{}  {}", entry.map, entry.line, entry.key)?;
+            write_options(f, &candidate.options)?;
             for target in &candidate.targets {
                 writeln!(f, "  backend   {} weight {}", target.name, target.weight)?;
                 if !target.filters.is_empty() {

@@ -14,7 +14,7 @@ mod tables;
 mod tests;
 mod words;
 
-use haptic_route_reader::{PATH_MAPS, RenderLookups, display::distinct};
+use haptic_route_reader::{PATH_MAPS, RenderLookups, display::distinct, option_origins};
 use request_engine::{FoundRoute, host_names};
 use route_model::{CLOSED_BACKEND, CandidateText, Target};
 
@@ -152,6 +152,7 @@ impl Trace {
                 self.listeners
                     .insert(0, tables::default_listener_routes(render, &entry));
             }
+            self.options = option_origins(render, &entry.value);
             self.entry = Some(entry.into());
         }
 

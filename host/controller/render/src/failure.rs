@@ -147,6 +147,9 @@ pub(crate) fn finding(names: &Names, error: &Error, object: Option<ObjectRef>) -
     };
     finding.object = object;
 
+    if let Some(setting) = finding.field.take_if(|field| field.starts_with("extraContext.")) {
+        return finding.at(setting, 0, 0);
+    }
     if let Some(name) = inner.name().or_else(|| error.name()) {
         let line = inner.line().or_else(|| error.line()).unwrap_or(0);
         finding = finding.at(names.display(name), u32::try_from(line).unwrap_or(0), 0);

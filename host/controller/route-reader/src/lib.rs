@@ -19,7 +19,7 @@ pub use self::{
         targets::{WeightedTarget, has_rules},
         tcp_services,
     },
-    listed::{ObjectReader, RouteListSources, owner::OwnerFields, settings::RouteListSettings},
+    listed::{ObjectReader, RouteListSources, facts::option_origins, owner::OwnerFields, settings::RouteListSettings},
     lookups::{ReadError, RenderLookups, read_bounded},
     source::{EntryMatch, FoundEntry, RenderSource},
 };

@@ -3,7 +3,7 @@
 //! The routes of an object depend only on its own entries and fields, on the [`RouteListSources`], and on the maps that those
 //! name as context. The pipeline therefore reads an object again only if one of them changes.
 
-mod facts;
+pub(crate) mod facts;
 pub(crate) mod owner;
 mod policy;
 pub(crate) mod settings;
@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_model::FilePath;
 use route_list::{Action, Backend, DeclaredRoute, HttpsUse, Route};
-use route_model::TargetText;
+use route_model::{ListedFacts, TargetText};
 
 use self::{
     facts::FactIndex,
@@ -22,10 +22,11 @@ use self::{
 };
 use crate::{
     CLOSED_PATHS, DeclaredEntry, DecodedRoute, EntryDecoder, LISTENERS, ROUTES, ReadError, RenderLookups, RenderSource,
-    decoded::{ROUTE_MAPS, map_path},
+    decoded::{ROUTE_MAPS, map_path, targets},
     read_bounded, tcp_services,
 };
 
+const TCP_POLICIES: &str = "maps/tcp-services.map";
 const REDIRECTS: &str = "maps/https-redirect.map";
 
 /// The inputs of the route list besides the objects.
@@ -62,7 +63,8 @@ impl RouteListSources {
         let settings = read_bounded(source, RouteListSettings::read)?;
 
         let mut routes = Vec::new();
-        for route in read_bounded(source, tcp_services)? {
+        for mut route in read_bounded(source, tcp_services)? {
+            read_bounded(source, |render| add_service_policy(render, &settings, &mut route))?;
             routes.push(Arc::new(DeclaredRoute {
                 route,
                 ..DeclaredRoute::default()
@@ -217,6 +219,22 @@ impl<'a> ObjectReader<'a> {
             (None, None) if redirects_by_default => HttpsUse::Redirect,
             (_, None) => HttpsUse::Optional,
         }
+    }
+}
+
+/// Adds the address lists and the limit of a TCP service.
+fn add_service_policy(render: &mut RenderLookups<'_>, settings: &RouteListSettings, route: &mut Route) {
+    let frontend = route.listener.as_ref().map_or("", |listener| &listener.name);
+    let Some(entry) = render.entry(TCP_POLICIES, frontend.trim_start_matches("tcp:")) else {
+        return;
+    };
+
+    for target in targets::read(render, &mut route.matching, &entry.value) {
+        let facts = ListedFacts::default();
+        let policy = TargetPolicy::read(render, &settings.trusted_peers, &route.matching, &target, &facts);
+        route.action = policy.action;
+        route.access = policy.access;
+        route.limits = policy.limits;
     }
 }
 

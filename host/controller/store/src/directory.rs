@@ -38,6 +38,7 @@ pub use tree::{LIBRARY_MANIFEST, library_manifest};
 pub use watch::{Notified, WatchDirectoryError, Watcher};
 
 use last_good::LastGood;
+pub use last_good::recorded_manifests;
 use manifest::Parsed;
 use tree::{FileStamp, Read};
 

@@ -30,7 +30,7 @@ pub use config_findings::{config_error, config_warning};
 pub use directory::{
     DirectorySource, LIBRARY_MANIFEST, Notified, OpenDirectoryError, RawObjects, SKIP_MARKER, Scan, SkippedContent,
     SkippedManifest, VALUES_FILE, WatchDirectoryError, Watcher, default_namespace, library_manifest, manifest_text,
-    parse_manifest, template_file,
+    parse_manifest, recorded_manifests, template_file,
 };
 pub(crate) use field_lines::FieldLines;
 pub use http::{HttpAccess, HttpContent, HttpContents, HttpEntry, HttpRequest, UrlPolicy};

@@ -50,6 +50,10 @@ use crate::{
         CertificateMode, HttpsRedirect, OptionMap, Options, Role, Satisfy, extend_list, is_cumulative, is_on,
         option_role, restricts_access,
     },
+    policies::{
+        enforced::{self, Overruled},
+        merge,
+    },
     translation::{
         Detail, Finding, Reason, Result, Setting, Translation, annotation_field,
         settings::{
@@ -70,6 +74,10 @@ pub(crate) struct AnnotationInput {
     pub(crate) spec: Spec,
     /// The options of the setting `default_annotations`.
     pub(crate) defaults: Options,
+    /// The merged options of the platform's other defaults.
+    pub(crate) platform_defaults: Options,
+    /// The name and the options of each enforced platform policy.
+    pub(crate) enforced: Vec<(String, Options)>,
     pub(crate) settings: AnnotationSettings,
 }
 
@@ -116,6 +124,8 @@ pub(crate) struct OptionSummary {
     pub(crate) failure: Option<Finding>,
     /// Whether an option restricts access.
     pub(crate) protected: bool,
+    /// Whether it keeps a check of the platform's defaults.
+    pub(crate) has_platform_checks: bool,
     /// Whether a restriction cannot be enforced.
     pub(crate) closed: bool,
     /// The keys that must not be reported as unknown.
@@ -140,7 +150,9 @@ struct ParseProgress {
 
 /// Returns whether even an Ingress without annotations has options: those of a controller's library, or the defaults.
 pub(crate) fn has_options_for_all(translation: &mut Translation) -> Result<bool> {
-    Ok(vocabularies(translation)?.len() > 1 || !DEFAULT_ANNOTATIONS.get(translation)?.is_empty())
+    Ok(vocabularies(translation)?.len() > 1
+        || !DEFAULT_ANNOTATIONS.get(translation)?.is_empty()
+        || crate::platform::has_policies(translation)?)
 }
 
 /// Reads the annotations, and reports their findings.
@@ -212,12 +224,23 @@ fn read_tables(translation: &mut Translation, input: &AnnotationInput) -> Result
             .filter(|key| !accepted.contains(key))
             .cloned()
             .collect();
-    } else if controller.is_some() || !input.defaults.is_empty() || is_extended {
+    } else if controller.is_some() || input.has_operator_options() || is_extended {
         parsed.summary.apply_defaults(input, controller, &mut parsed.findings)?;
-        parsed.summary.plain.add_defaults(&input.defaults);
         parsed.check_cors(input);
     }
     Ok(parsed)
+}
+
+/// Returns a warning if `default_annotations` has a CA for no URL, which suggests that it is meant for those of routes.
+fn unused_default_ca(defaults: &Options, own: &Options) -> Option<Finding> {
+    let uses_tls = own.auth_url.as_ref().is_some_and(|url| url.starts_with("https"));
+    if !uses_tls || own.auth_ca_secret.is_some() || defaults.auth_ca_secret.is_none() || defaults.auth_url.is_some() {
+        return None;
+    }
+
+    let message = "auth-ca-secret of default_annotations does not apply to an Ingress with its own auth-url";
+    let hint = "have the operator add the CA to the setting trusted_cas";
+    Some(Finding::warning(Reason::IgnoredAnnotation, message, hint))
 }
 
 // === impl AnnotationInput ===
@@ -236,8 +259,14 @@ impl AnnotationInput {
             namespace: namespace.to_owned(),
             spec: Spec::default(),
             defaults: Options::default(),
+            platform_defaults: Options::default(),
+            enforced: Vec::new(),
             settings,
         }
+    }
+
+    fn has_operator_options(&self) -> bool {
+        !self.defaults.is_empty() || !self.platform_defaults.is_empty() || !self.enforced.is_empty()
     }
 
     /// Returns the tables that may read the keys. A RoutePolicy has only native ones.
@@ -342,7 +371,7 @@ impl ParsedAnnotations {
 
 impl OptionSummary {
     /// Computes the effective options. In rising precedence, they come from the controller's defaults, the operator's
-    /// settings, `default_annotations`, and the object itself.
+    /// settings, `default_annotations`, the platform's other defaults, the object itself, and the enforced policies.
     fn apply_defaults(
         &mut self,
         input: &AnnotationInput,
@@ -357,14 +386,9 @@ impl OptionSummary {
         if !input.settings.hsts.is_empty() {
             options.hsts = Some(input.settings.hsts.clone());
         }
-        let mut defaults = input.defaults.clone();
-        if self.own.auth_url.is_some() || self.own.default_auth == Some(false) {
-            defaults.retain(|name| !OptionGroup::ExternalAuth.contains(name));
-        }
-        if !CheckFamily::from_options(&defaults).is_empty() {
-            defaults.retain(|name| CheckFamily::for_option(name).is_none());
-            defaults.default_checks = Some(true);
-        }
+        let defaults = self.select_defaults(input, findings);
+        self.plain.add_defaults(&defaults);
+
         // The default authentication still sets its headers, so a client's own must still be removed.
         extend_list(
             defaults.auth_response_headers.as_ref(),
@@ -382,15 +406,59 @@ impl OptionSummary {
         haproxytech::add_global_rules(&defaults, &mut own, findings);
         options.overlay(defaults);
         options.overlay(own);
+        self.enforce(input, &mut options, findings);
         if (!input.settings.hsts.is_empty() || self.own.hsts.is_some()) && options.like_nginx.is_some() {
             options.hsts_behind_proxy = Some(true);
         }
-        self.protected = options.restricts_access() || options.has_fixed_denial();
+        self.protected = options.restricts_access()
+            || options.has_fixed_denial()
+            || self.has_platform_checks
+            || input.enforced.iter().any(|(_, outer)| outer.restricts_access());
         if is_on(options.canary) {
             self.find_protection(&options);
         }
         self.options = Some(options);
         Ok(())
+    }
+
+    /// Returns the operator's defaults that the object does not replace. Their checks are declared once for all routes.
+    fn select_defaults(&mut self, input: &AnnotationInput, findings: &mut Vec<Finding>) -> Options {
+        let mut selected = input.platform_defaults.clone();
+        merge::remove_replaced(&mut selected, &self.own);
+        self.has_platform_checks = !CheckFamily::from_options(&selected).is_empty();
+        selected.retain(|name| CheckFamily::for_option(name).is_none());
+
+        let mut defaults = input.defaults.clone();
+        if self.own.auth_url.is_some() && input.origin == Origin::Ingress {
+            findings.extend(unused_default_ca(&defaults, &self.own));
+        }
+        if self.own.auth_url.is_some() || selected.auth_url.is_some() || self.own.default_auth == Some(false) {
+            defaults.retain(|name| !OptionGroup::ExternalAuth.contains(name));
+        }
+        if !CheckFamily::from_options(&defaults).is_empty() {
+            defaults.retain(|name| CheckFamily::for_option(name).is_none());
+            defaults.default_checks = Some(true);
+        }
+
+        defaults.overlay(selected);
+        defaults
+    }
+
+    /// Makes the enforced policies win, and reports what the object loses of its own options.
+    fn enforce(&mut self, input: &AnnotationInput, options: &mut Options, findings: &mut Vec<Finding>) {
+        let own_names = self.own.names();
+        for Overruled { option, description } in enforced::apply_to_options(options, &input.enforced) {
+            if input.origin == Origin::Ingress && option.is_none_or(|option| own_names.contains(&option)) {
+                let message = format!("the Ingress is served without {description}");
+                findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove it"));
+            }
+        }
+
+        for (_, outer) in &input.enforced {
+            let names = outer.names();
+            self.plain
+                .overlay(&options.only(|name| names.iter().any(|enforced| enforced == name)));
+        }
     }
 
     fn find_protection(&mut self, options: &Options) {

@@ -20,10 +20,10 @@ pub(crate) use self::settings::{PluginUse, find_problem, issuers};
 use self::settings::{ProviderUrl, Secret};
 use crate::{
     alternatives::{Notation, satisfy},
-    annotations::defaults::DEFAULT_OPTIONS,
     dependencies::{self, Dependency, Dependent, Purpose},
     ingress::references::References,
     options::Options,
+    platform,
 };
 
 /// The checks of the setting `default_annotations`, under the empty key. It is empty if they cannot be enforced.
@@ -76,8 +76,8 @@ pub(crate) struct LimitFacts {
 pub(crate) enum CheckOwner<'a> {
     /// A namespace, a kind and a name.
     Object(&'a str, &'a str, &'a str),
-    /// The setting `default_annotations` of the installation in this namespace. It may use any Secret.
-    Defaults(&'a str),
+    /// The namespace of the installation, and a platform policy or `default_annotations`. It may use any Secret.
+    Platform(&'a str, &'a str),
 }
 
 /// Returns the option and the name of each Secret that a check reads. A plugin reads those that it is granted.
@@ -122,7 +122,7 @@ pub(crate) fn declare(
 ) -> Result<Option<Vec<DeclaredCheck>>> {
     let (tenant, name) = match owner {
         CheckOwner::Object(namespace, kind, name) => (namespace, format!("{kind}/{name}")),
-        CheckOwner::Defaults(namespace) => (namespace, "Setting/default_annotations".to_owned()),
+        CheckOwner::Platform(namespace, name) => (namespace, format!("Setting/{name}")),
     };
     let mut results = Vec::new();
     for mut pending in settings::list(options) {
@@ -130,7 +130,7 @@ pub(crate) fn declare(
         for Secret { option, name, .. } in &mut pending.secrets {
             let references = References { namespace: tenant };
             is_permitted &=
-                matches!(owner, CheckOwner::Defaults(_)) || references.may_read(translation, option, name)?;
+                matches!(owner, CheckOwner::Platform(..)) || references.may_read(translation, option, name)?;
             *name = name.strip_prefix(&format!("{tenant}/")).unwrap_or(name).to_owned();
         }
         if !is_permitted {
@@ -180,11 +180,19 @@ pub(crate) fn declare(
 /// Declares and emits the checks of the setting `default_annotations`.
 pub(crate) fn declare_defaults(translation: &mut Translation, _: serde_json::Value) -> Result<()> {
     let namespace = translation.own_namespace()?;
-    let options: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
+    let options = platform::default_annotations(translation)?;
     satisfy::report(translation, &options, Notation::Annotations);
-    if let Some(checks) = declare(translation, CheckOwner::Defaults(&namespace), &options)? {
+    if let Some(checks) = declare(
+        translation,
+        CheckOwner::Platform(&namespace, platform::UNSELECTIVE),
+        &options,
+    )? {
         DEFAULTS.emit(translation, (), &checks);
-        dependencies::publish(translation, &Dependent::Defaults, dependencies(&checks));
+        dependencies::publish(
+            translation,
+            &Dependent::platform(platform::UNSELECTIVE),
+            dependencies(&checks),
+        );
     }
     Ok(())
 }
@@ -222,6 +230,15 @@ impl CheckFamily {
                 Some(Self::Login)
             }
             _ => None,
+        }
+    }
+
+    pub(crate) fn for_check(check: &Check) -> Self {
+        match check.name.as_str() {
+            _ if check.is_firewall() => Self::Firewall,
+            "rate-limit" => Self::Limit,
+            "jwt" | "oidc" | "jwt-or-oidc" => Self::Login,
+            _ => Self::Plugins,
         }
     }
 

@@ -54,8 +54,8 @@ pub(crate) enum Purpose {
 pub(crate) enum Dependent {
     /// A kind, a namespace and a name.
     Object(String, String, String),
-    /// The setting `default_annotations`, which also applies to the routes of `declare_route`.
-    Defaults,
+    /// A platform policy or `default_annotations`, which also apply to the routes of `declare_route`.
+    Platform(String),
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -124,9 +124,11 @@ pub(crate) fn notify_dependents(translation: &mut Translation, key: (String, Str
         let failing = FailingDependency { dependency, outage };
         match dependent {
             Dependent::Object(kind, namespace, name) => FAILING.emit(translation, (kind, namespace, name), &failing),
-            Dependent::Defaults => {
+            Dependent::Platform(name) => {
                 let mut finding = failing.to_finding();
-                finding.message.insert_str(0, "default_annotations: ");
+                finding
+                    .message
+                    .insert_str(0, &format!("{}: ", crate::platform::label(&name)));
                 translation.warn(&finding);
             }
         }
@@ -214,6 +216,10 @@ impl Dependency {
 // === impl Dependent ===
 
 impl Dependent {
+    pub(crate) fn platform(name: &str) -> Self {
+        Self::Platform(name.to_owned())
+    }
+
     pub(crate) fn object(kind: &str, namespace: &str, name: &str) -> Self {
         Self::Object(kind.to_owned(), namespace.to_owned(), name.to_owned())
     }

@@ -3,6 +3,7 @@
 mod defaults;
 mod groups;
 mod passwords;
+mod platform;
 mod position;
 
 use crate::checks::{self, open_issuers};
@@ -11,8 +12,8 @@ use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, Target, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
 
-use self::defaults::DefaultProtection;
 pub(crate) use self::groups::{EntryGroup, OVERFLOW, declare_entries};
+use self::{defaults::DefaultProtection, platform::SelectedPolicies};
 
 /// The set of the listeners that have routes with wildcard hosts, by map and listener.
 pub(crate) const WILDCARD_LISTENERS: Collection<(String, String), bool> = Collection::new("routing-wildcards");
@@ -29,7 +30,7 @@ pub(crate) struct RouteInput {
     route: Box<RawValue>,
     checks: Vec<Map<String, Value>>,
     on_error: String,
-    /// `false` exempts the route from the `auth-url` of `default_annotations`.
+    /// `false` exempts the route from the `auth-url` of `default_annotations`, and from the logins of other defaults.
     default_auth: Option<bool>,
 }
 
@@ -57,8 +58,8 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate
         parsed = Err(problem);
     }
 
-    if let Some(protection) = DefaultProtection::read(translation, input.default_auth)? {
-        parsed = parsed.and_then(|parsed| protection.cover(parsed));
+    if let Ok(route) = parsed {
+        parsed = apply_operator_policies(translation, route, input.default_auth)?;
     }
 
     let groups = match parsed.and_then(|mut parsed| encoder.groups(translation, &mut parsed)) {
@@ -67,6 +68,65 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate
         Err(problem) => encoder.close(translation, requests(route), &problem)?,
     };
     declare_entries(translation, &groups)
+}
+
+/// Returns the route with `default_annotations` and the platform policies, or why it must be closed.
+fn apply_operator_policies(
+    translation: &mut Translation,
+    mut route: Route,
+    default_auth: Option<bool>,
+) -> crate::translation::Result<Result<Route, String>> {
+    if route.targets.iter().all(|target| target.backend == CLOSED_BACKEND) {
+        return Ok(Ok(route));
+    }
+
+    let protection = DefaultProtection::read(translation, default_auth)?;
+    let policies = match SelectedPolicies::read(translation, &route, default_auth)? {
+        Ok(policies) => policies,
+        Err(problem) => return Ok(Err(problem)),
+    };
+    if protection.is_none() && policies.is_none() {
+        return Ok(Ok(route));
+    }
+
+    let is_prepared = |target: &Target| target.stored.is_some() || !target.levels.is_empty();
+    if route.targets.iter().any(is_prepared) {
+        return Ok(Err(
+            "the operator's policies cannot apply to a target with `stored` or `levels`".to_owned(),
+        ));
+    }
+    if route.name.is_empty() && route.is_plain() {
+        route.name = format!("{}/unnamed", translation.own_namespace()?);
+    }
+    if let Err(problem) = route.apply_checks() {
+        return Ok(Err(problem));
+    }
+
+    if let Some(policies) = &policies
+        && let Some(problem) = policies.merge_into(translation, &mut route)?
+    {
+        return Ok(Err(problem));
+    }
+    if let Some(problem) = protection
+        .as_ref()
+        .and_then(|protection| protection.find_problem(&route))
+    {
+        return Ok(Err(format!("the access control in default_annotations {problem}")));
+    }
+
+    for target in &mut route.targets {
+        let mut levels = Vec::from_iter(protection.as_ref().map(|protection| protection.level_for(target)));
+        if let Some(policies) = &policies {
+            levels.extend(policies.enclosure.levels_for(&mut target.filters, &route.matching));
+        }
+
+        // A level belongs to the guard at its own position, so the route's guards must follow it.
+        let own_guards = std::mem::take(&mut target.policy.guards);
+        target.enclose(&levels);
+        target.policy.guards.extend(own_guards);
+        target.update_shortcut();
+    }
+    Ok(Ok(route))
 }
 
 /// Declares a check for the namespace and the object in the name of a route.

@@ -8,23 +8,28 @@ mod annotations;
 mod backends;
 mod checks;
 mod closing;
+mod connections;
 mod dependencies;
 mod destinations;
 mod direct;
 mod entries;
+mod fixed_responses;
 mod gateway;
 mod hook_rules;
 mod ingress;
 mod isolation;
 mod listed;
 mod options;
+mod platform;
 mod policies;
 mod secrets;
+mod selectors;
 mod services;
 mod stages;
 #[cfg(test)]
 mod tests;
 mod translation;
+mod trusted_cas;
 
 use haptic_model::translation::{Report, ShortcutRules, TranslationError, TranslationHost, Translator};
 
@@ -36,6 +41,7 @@ pub use self::{
     },
     ingress::{declarations::outline::IngressOutline, trust::VerifiedServer},
     isolation::MissingValues,
+    listed::ORIGINS_SETTING,
     stages::snippets::{Snippet, stage_snippets},
 };
 #[cfg(feature = "fuzzing")]
@@ -52,13 +58,16 @@ pub struct BundledTranslator;
 type Function = fn(&str, &mut dyn TranslationHost) -> Result<String, TranslationError>;
 
 /// The functions behind the macros of the libraries.
-const FUNCTIONS: [(&str, Function); 11] = [
+const FUNCTIONS: [(&str, Function); 12] = [
     ("haptic_route", |input, host| run(entries::declare, input, host)),
     ("haptic_backend", |input, host| {
         run(backends::declaration::declare_for_template, input, host)
     }),
     ("haptic_service_servers", |input, host| {
         run(backends::service_servers::list, input, host)
+    }),
+    ("haptic_tcp_service", |input, host| {
+        run(connections::encode_tcp_service, input, host)
     }),
     ("haptic_stored_text", |input, host| run(TextRequest::read, input, host)),
     ("haptic_joined_pem", |input, host| run(TextRequest::join, input, host)),

@@ -1,7 +1,8 @@
 //! Adds what validators need to the routes: their merged options, and facts about their backends.
 
-use route_model::{ListedFacts, RouteEntries, Target, text};
-use route_options::OptionName;
+use route_model::{ListedFacts, OptionOrigin, RouteEntries, Target, text};
+use route_options::{Inheritance, OptionName};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{
@@ -9,17 +10,76 @@ use crate::{
     checks::CheckFamily,
     entries::EntryGroup,
     options::{HttpsRedirect, Options},
-    policies::outer::default_options,
+    platform::{self, Selection},
+    policies::merge,
     services::{PortReference, ServiceSpec},
     translation::{Resource, Result, Setting, Translation},
 };
 
 const LISTS_ROUTES: Setting<bool> = Setting::new(haptic_model::LISTS_ROUTES_SETTING);
+const LISTS_ORIGINS: Setting<bool> = Setting::new(ORIGINS_SETTING);
+
+/// The private setting with which the facts of a listed route have the origin of each option.
+pub const ORIGINS_SETTING: &str = "_lists_origins";
 
 /// The size of one entry's value, well below HAProxy's limit for a line.
 const ENTRY_BYTES: usize = 4096;
 /// A longer list appears as its digest.
 const MAX_ITEMS: usize = 256;
+
+/// The options that one policy, object or setting contributes to a route.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct OptionSource {
+    label: String,
+    options: Options,
+}
+
+/// Returns `None` unless the origins are requested.
+pub(crate) fn source(translation: &mut Translation, label: &str, options: &Options) -> Result<Option<OptionSource>> {
+    Ok(LISTS_ORIGINS.value(translation)?.then(|| OptionSource {
+        label: label.to_owned(),
+        options: options.clone(),
+    }))
+}
+
+/// Adds the origin of each effective option of one level. Later sources win.
+pub(crate) fn add_origins(facts: &mut ListedFacts, effective: &Options, sources: &[OptionSource]) {
+    if sources.is_empty() {
+        return;
+    }
+
+    let given: Vec<_> = sources.iter().map(|source| values(&source.options)).collect();
+    for (option, value) in values(effective) {
+        let Some((field, _)) = option.listed_field() else {
+            continue;
+        };
+
+        let mut setters = Vec::new();
+        for (source, options) in sources.iter().zip(&given) {
+            let own = options.iter().find(|(name, _)| *name == option);
+            setters.extend(own.map(|(_, own)| (source.label.as_str(), own)));
+        }
+        facts.origins.push(OptionOrigin {
+            field,
+            origin: name_origin(option, &value, &setters),
+            value: shortened(option.listed_value(value)),
+        });
+    }
+}
+
+fn name_origin(option: OptionName, value: &Value, setters: &[(&str, &Value)]) -> String {
+    if let Some((label, _)) = setters.iter().rfind(|(_, own)| *own == value) {
+        return (*label).to_owned();
+    }
+
+    let labels: Vec<_> = setters.iter().map(|(label, _)| *label).collect();
+    let adds_up = matches!(option.inheritance(), Inheritance::Cumulative | Inheritance::Appended);
+    match labels[..] {
+        [] => "a library's default, a setting, or another object of the host".to_owned(),
+        [.., last] if !adds_up => last.to_owned(),
+        _ => labels.join(" and "),
+    }
+}
 
 pub(crate) fn is_requested(translation: &mut Translation) -> Result<bool> {
     LISTS_ROUTES.value(translation)
@@ -32,7 +92,7 @@ pub(crate) fn from_options<'a>(
     fallback: Option<String>,
 ) -> Result<Box<ListedFacts>> {
     // The checks of the defaults apply to every route, although no route's options have them.
-    let mut merged = default_options(translation)?.only(|name| CheckFamily::for_option(name).is_some());
+    let mut merged = platform::default_annotations(translation)?.only(|name| CheckFamily::for_option(name).is_some());
     for options in levels {
         merged.overlay(options.clone());
     }
@@ -43,6 +103,26 @@ pub(crate) fn from_options<'a>(
     });
     add_options(&mut facts, &merged);
     Ok(facts)
+}
+
+/// Returns the options of the checks that an Ingress keeps of the platform's defaults. Its own options lack them.
+pub(crate) fn default_checks(translation: &mut Translation, selection: &Selection, own: &Options) -> Result<Options> {
+    let mut defaults = selection.default_options(translation)?;
+    merge::remove_replaced(&mut defaults, own);
+    defaults.retain(|name| CheckFamily::for_option(name).is_some());
+    Ok(defaults)
+}
+
+/// Returns the facts of a TCP or TLS route with these options, the outermost first.
+pub(crate) fn from_connection<'a>(levels: impl IntoIterator<Item = &'a Options>) -> Box<ListedFacts> {
+    let mut merged = Options::default();
+    for options in levels {
+        merged.overlay(options.clone());
+    }
+
+    let mut facts = Box::default();
+    add_options(&mut facts, &merged);
+    facts
 }
 
 /// Adds the options that the facts do not have yet.

@@ -225,6 +225,14 @@ impl Options {
         found.map_or(Value::Null, |(_, field)| field.get())
     }
 
+    /// Returns whether an option has this value, or a list with it.
+    pub(crate) fn has_value(&self, option: &str, value: &str) -> bool {
+        match self.others.get(option).cloned().unwrap_or_else(|| self.get(option)) {
+            Value::Array(items) => items.iter().any(|item| item == value),
+            own => own == value,
+        }
+    }
+
     /// Makes the list of a cumulative option start with the items of `earlier`.
     pub(crate) fn accumulate(&mut self, option: &str, earlier: &Self) {
         let items = earlier.items(option).into_iter().chain(self.items(option));

@@ -7,14 +7,17 @@
 //!    [`target::apply`], which merges them and returns the target and the backend's variant.
 //! 3. [`status::report`] reports to the objects that have used the policy.
 
+pub(crate) mod enforced;
 pub(crate) mod filters;
 pub(crate) mod ingress;
 pub(crate) mod ingress_defaults;
 mod lists;
-mod merge;
+pub(crate) mod merge;
 pub(crate) mod outer;
 mod ownership;
+mod platform;
 pub(crate) mod status;
+mod streams;
 pub(crate) mod target;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -34,6 +37,7 @@ use crate::{
     annotations::{self, AnnotationSettings, Origin, fields, invalid::is_edit},
     checks::{self, CheckFamily, CheckOwner},
     dependencies::{self, Dependent},
+    fixed_responses,
     ingress::references::{References, ResolvedReferences},
     options::{OptionMap, Options},
 };
@@ -81,14 +85,16 @@ pub(crate) struct RoutePolicy {
 pub(crate) struct ParsedPolicy {
     /// The values of the valid fields, by the keys of the annotations that they replace on an Ingress.
     annotations: OptionMap,
-    options: Options,
-    resolved: ResolvedReferences,
+    pub(crate) options: Options,
+    pub(crate) resolved: ResolvedReferences,
     /// Why fields are skipped.
     invalid: Vec<String>,
     /// Why references have no result.
     unresolved: Vec<String>,
     /// Whether a field that may restrict access or edit a header is invalid.
     is_closed: bool,
+    /// The name of the platform policy, if it is an enforced one.
+    enforced: Option<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -170,7 +176,8 @@ pub(crate) fn read(translation: &mut Translation, input: RoutePolicy) -> Result<
         parsed.is_closed = true;
     }
 
-    let (resolved, unresolved) = translation.with_findings(|translation| parsed.resolve(translation, namespace, name));
+    let owner = CheckOwner::Object(namespace, "RoutePolicy", name);
+    let (resolved, unresolved) = translation.with_findings(|translation| parsed.resolve(translation, namespace, owner));
     parsed.resolved = resolved?;
     let dependent = Dependent::object("RoutePolicy", namespace, name);
     dependencies::publish(translation, &dependent, parsed.resolved.dependencies());
@@ -197,6 +204,24 @@ pub(crate) fn admit_first_version(translation: &mut Translation) -> Result<()> {
         ));
     }
     Ok(())
+}
+
+/// Adds the namespace to the Secrets for backends, and returns each with its option.
+fn qualify_backend_secrets(options: &mut Options, namespace: &str) -> Vec<(&'static str, String)> {
+    let secrets = [
+        ("backend-ca-secret", &mut options.backend_ca_secret),
+        ("backend-client-secret", &mut options.backend_client_secret),
+    ];
+
+    let mut qualified = Vec::new();
+    for (option, name) in secrets {
+        let Some(name) = name else { continue };
+        if !name.contains('/') {
+            *name = format!("{namespace}/{name}");
+        }
+        qualified.push((option, name.clone()));
+    }
+    qualified
 }
 
 // === impl ParsedPolicy ===
@@ -260,6 +285,7 @@ impl ParsedPolicy {
                 .retain(|key, _| CheckFamily::for_option(key).is_none() && !key.contains("/api-key-"));
         }
         lists::store(translation, namespace, &mut parsed)?;
+        fixed_responses::store_long(translation, &mut parsed.options);
         if parsed.option_bytes() > MAX_BYTES {
             let message = format!("the fields need more than {MAX_BYTES} bytes");
             translation.warn(&Finding::invalid(
@@ -276,19 +302,20 @@ impl ParsedPolicy {
     }
 
     /// Resolves the references that do not depend on a route.
-    fn resolve(&mut self, translation: &mut Translation, namespace: &str, policy: &str) -> Result<ResolvedReferences> {
-        let secrets = [
-            ("backend-ca-secret", &mut self.options.backend_ca_secret),
-            ("backend-client-secret", &mut self.options.backend_client_secret),
-        ];
-        for (option, name) in secrets {
-            let Some(name) = name else { continue };
-            let exists = translation.exists(Resource::Secrets, &[namespace, name])?;
-            *name = format!("{namespace}/{name}");
+    fn resolve(
+        &mut self,
+        translation: &mut Translation,
+        namespace: &str,
+        owner: CheckOwner<'_>,
+    ) -> Result<ResolvedReferences> {
+        for (option, name) in qualify_backend_secrets(&mut self.options, namespace) {
+            let key: Vec<_> = name.split('/').collect();
+            let exists = translation.exists(Resource::Secrets, &key)?;
             if !exists {
                 let message = format!("Secret {name} does not exist");
                 let hint = "create it; until then clients get 503";
-                let finding = Finding::warning(Reason::UnresolvedReference, message, hint).referring_to("Secret", name);
+                let finding =
+                    Finding::warning(Reason::UnresolvedReference, message, hint).referring_to("Secret", &name);
                 translation.warn_at_option(option, finding.with_detail(Detail::NotFound));
             }
         }
@@ -303,11 +330,7 @@ impl ParsedPolicy {
             resolved.is_closed |= !references.has_client_ca(translation, secret)?;
         }
         if !self.is_closed {
-            let declared = checks::declare(
-                translation,
-                CheckOwner::Object(namespace, "RoutePolicy", policy),
-                &self.options,
-            )?;
+            let declared = checks::declare(translation, owner, &self.options)?;
             resolved.is_closed |= declared.is_none();
             resolved.checks = declared.unwrap_or_default();
         }

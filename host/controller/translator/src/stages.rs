@@ -10,7 +10,8 @@ mod step;
 use self::step::{
     Condition::{
         DefaultAnnotations, EarlyClaims, GatewayClasses, GatewayServices, GatewaysWatched, HaproxyIngressKeys,
-        IndexedNeighbours, Isolated, OauthPaths, OwnPorts, SharedGateways, UntrustedTenants,
+        IndexedNeighbours, Isolated, NamespaceSelectors, OauthPaths, OwnPorts, PlatformPolicies, SharedGateways,
+        UntrustedTenants,
     },
     Run::Template,
     Source::{
@@ -31,11 +32,12 @@ use crate::{
         services, sharing, statuses, tenants,
     },
     ingress::{self, owners, references::SHARED_SERVICES},
-    isolation, policies,
+    isolation, platform, policies,
     translation::Resource::{
         self, BackendTlsPolicies, GrpcRoutes, HttpRoutes, IngressClasses, ListenerSets, Namespaces, RoutePolicies,
         TcpRoutes, TlsRoutes,
     },
+    trusted_cas,
 };
 
 struct Stage {
@@ -102,9 +104,15 @@ const STAGES: &[Stage] = &[
 
     // The defaults precede users' units, because `declare_route` applies their access control.
     stage(ANNOTATIONS, "units/00-haptic-defaults", &[
+        once(trusted_cas::declare),
         once(defaults::read),
+        once(platform::read),
         each("_default-access", Values(&["true", "false"]), unit!(defaults::access)).when(&[DefaultAnnotations]),
         each("_default-checks", Values(SINGLE), unit!(checks::declare_defaults)).when(&[DefaultAnnotations]),
+    ]),
+    stage(ANNOTATIONS, "units/00-haptic-platform", &[
+        each("_platform-namespace", Objects(&[Namespaces]), unit!(platform::publish_namespace)).when(&[NamespaceSelectors]),
+        each("_platform-policy", Keys(platform::OPTIONS.name()), unit!(platform::publish)).when(&[PlatformPolicies]),
     ]),
 
     // Options are read before any route, because canaries and client CAs concern other Ingresses too.

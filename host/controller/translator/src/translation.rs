@@ -148,6 +148,11 @@ impl Stop {
     pub(crate) fn invalid(message: String, hint: &str) -> Self {
         Self::Failed(Finding::invalid(message, hint))
     }
+
+    /// Fails at a setting, or at an item such as `NAME[0]`, so that the finding has the operator's file and line.
+    pub(crate) fn invalid_setting(setting: &str, message: String, hint: &str) -> Self {
+        Self::Failed(Finding::invalid(message, hint).at(format!("extraContext.{setting}")))
+    }
 }
 
 impl From<String> for Stop {

@@ -5,7 +5,10 @@ use clap::Command;
 /// Each heading and its commands. The summaries come from clap.
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Start and run", &["init", "run", "agent"]),
-    ("Check a change", &["validate", "render", "diff", "exceptions"]),
+    (
+        "Check a change",
+        &["validate", "render", "routes", "diff", "exceptions"],
+    ),
     ("Write templates and plugins", &["library", "functions", "plugin"]),
     ("Troubleshoot", &["explain", "show", "doctor"]),
     (

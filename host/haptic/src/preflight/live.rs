@@ -1,6 +1,6 @@
 //! Reads the watched resources from a cluster once.
 
-use std::{collections::BTreeSet, fmt, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use haptic_command::offline::Prepared;
@@ -18,8 +18,7 @@ use super::installed::{Installation, Upgrade};
 
 /// The cluster to read from, and the timeout.
 pub(crate) struct ClusterReader {
-    pub(crate) kubeconfig: PathBuf,
-    pub(crate) context: Option<String>,
+    pub(crate) access: ClusterAccess,
     pub(crate) timeout: Duration,
 }
 
@@ -62,11 +61,7 @@ impl ClusterReader {
         store: &mut Store,
         upgrade: &Upgrade<'_>,
     ) -> anyhow::Result<Inventory> {
-        let access = ClusterAccess::Kubeconfig {
-            path: self.kubeconfig.clone(),
-            context: self.context.clone(),
-        };
-        let client = connect(&access, self.timeout)
+        let client = connect(&self.access, self.timeout)
             .await
             .context("connecting to the API server")?;
         let api = Api::new(client, Limits::for_command());

@@ -1,10 +1,6 @@
 //! The CAs that the request host trusts. Private ones always add to the system's.
 
-use std::{
-    env,
-    path::Path,
-    sync::{Arc, LazyLock},
-};
+use std::sync::{Arc, LazyLock};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use rustls::{
@@ -17,25 +13,13 @@ use rustls::{
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject as _},
     server::ParsedCertificate,
 };
-use rustls_native_certs::{load_certs_from_paths, load_native_certs};
 
-const SYSTEM_DIRECTORIES: [&str; 2] = ["/etc/ssl/certs", "/etc/pki/tls/certs"];
-
-/// The system's CAs, and those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
-static PROCESS_CAS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| {
-    let mut loaded = load_native_certs();
-    // With one of the variables, the library reads nothing else.
-    if ["SSL_CERT_FILE", "SSL_CERT_DIR"]
-        .iter()
-        .any(|name| env::var_os(name).is_some())
-    {
-        for error in &loaded.errors {
-            tracing::warn!(%error, "cannot read the CAs in SSL_CERT_FILE or SSL_CERT_DIR");
-        }
-        let system = SYSTEM_DIRECTORIES.map(|directory| load_certs_from_paths(None, Some(Path::new(directory))));
-        loaded.certs.extend(system.into_iter().flat_map(|store| store.certs));
+static PROCESS_CAS: LazyLock<&[CertificateDer<'static>]> = LazyLock::new(|| {
+    let loaded = haptic_x509::system_cas();
+    for error in &loaded.errors {
+        tracing::warn!(%error, "cannot read the CAs in SSL_CERT_FILE or SSL_CERT_DIR");
     }
-    loaded.certs
+    &loaded.certificates
 });
 
 /// Verifies as rustls does, but also accepts a server whose own certificate is a trusted CA, as OpenSSL does.

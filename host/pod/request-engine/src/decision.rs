@@ -70,6 +70,8 @@ pub enum ReplyBody {
     /// The proxy's page for the status.
     ErrorPage,
     Text(Vec<u8>),
+    /// A text that may exceed a buffer, as the keys for [`Engine::stored_body`](crate::Engine::stored_body).
+    Stored(String),
 }
 
 impl Decision {

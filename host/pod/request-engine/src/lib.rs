@@ -46,6 +46,7 @@ pub use crate::{
     },
     headers::{Field, HeaderEdits, Headers},
     pattern::{GroupRanges, Search},
+    policy::{ConnectionLimit, ConnectionVerdict},
     protection::{FragmentReader, Protection},
     reason::Reason,
     request::{BodyState, Forwarding, Listener, Request, RouteQuery},
@@ -68,6 +69,7 @@ pub struct Engine {
     targets: Cache<ParsedTarget>,
     networks: Cache<Networks>,
     address_pages: Cache<AddressPage>,
+    bodies: Cache<String>,
     routes: RouteCaches,
 }
 
@@ -100,6 +102,7 @@ impl Engine {
             targets: Cache::new(CACHE_BYTES),
             networks: Cache::new(CACHE_BYTES),
             address_pages: Cache::new(CACHE_BYTES),
+            bodies: Cache::new(CACHE_BYTES),
             routes: RouteCaches::new(),
         }
     }
@@ -109,6 +112,7 @@ impl Engine {
         self.targets.age();
         self.networks.age();
         self.address_pages.age();
+        self.bodies.age();
         self.routes.age();
     }
 

@@ -6,6 +6,7 @@ mod auth_cache;
 mod backends;
 mod checks;
 mod client;
+mod connections;
 mod cors;
 mod edits;
 mod external_auth;
@@ -24,8 +25,9 @@ mod variables;
 
 use std::{borrow::Cow, net::IpAddr, rc::Rc};
 
-use route_model::Filters;
+use route_model::{Filters, FixedResponse};
 
+pub use self::connections::{ConnectionLimit, ConnectionVerdict};
 pub(crate) use self::{backends::AffinityCookie, variables::check_expansion};
 use self::{
     edits::ResponsePlanParts, identity::IdentityState, limits::LimitState, outer::KeptHeaders, rules::RuleState,
@@ -261,15 +263,30 @@ impl<'a> PolicyEvaluation<'a> {
         let Some(response) = &self.level.policy.fixed_response else {
             return Ok(());
         };
+        if let Some(networks) = &response.exempt
+            && self.engine.includes(networks, self.client)?
+        {
+            self.environment
+                .note(format_args!("the client is exempt from the fixed response"));
+            return Ok(());
+        }
+
         self.environment.note(format_args!("the route has a fixed response"));
-        let body = if [204, 304].contains(&response.status) {
-            ""
-        } else {
-            &response.body
+        let body = match &response.stored_body {
+            _ if [204, 304].contains(&response.status) => ReplyBody::Text(Vec::new()),
+            Some(keys) => ReplyBody::Stored(keys.clone()),
+            None => ReplyBody::Text(response.body.clone().into()),
         };
         let kind = response.content_type.as_deref().unwrap_or("text/plain; charset=utf-8");
-        let headers = Vec::from_iter((!body.is_empty()).then(|| (b"content-type".to_vec(), kind.into())));
-        Err(self.reply_with(Reason::FixedResponse, response.status, headers, Some(body.into())))
+        let has_body = body != ReplyBody::Text(Vec::new());
+        let headers = Vec::from_iter(has_body.then(|| (b"content-type".to_vec(), kind.into())));
+
+        self.prepare_response()?;
+        Err(Reply {
+            body,
+            ..Reply::empty(Reason::FixedResponse, response.status, headers)
+        }
+        .into())
     }
 
     fn tenant(&self) -> &'a str {
@@ -334,6 +351,19 @@ impl<'a> PolicyEvaluation<'a> {
 // === impl Engine ===
 
 impl Engine {
+    /// Returns the text of a [`ReplyBody::Stored`]. `fragment` looks up a key in [`MapName::Routes`](crate::MapName).
+    pub fn stored_body(
+        &self,
+        keys: &str,
+        fragment: impl FnMut(&str) -> Option<String>,
+    ) -> Result<Rc<String>, EngineError> {
+        self.bodies.get_sized(keys, || {
+            let body = FixedResponse::read_body(keys, fragment).ok_or(EngineError::MissingFragment)?;
+            let bytes = body.len();
+            Ok((body, bytes))
+        })
+    }
+
     /// Returns a reply with the configured page for its status, or else with a short text.
     pub(crate) fn status_reply(&self, reason: Reason, status: u16) -> Reply {
         let mut reply = Reply::error_page(reason, status);

@@ -1,8 +1,10 @@
-//! Finds the route of a TCP or TLS connection.
+//! Finds the route of a TCP or TLS connection, and applies its policy.
 
+use bstr::ByteSlice as _;
 use fastrand::Rng;
 use mlua::{Lua, Result};
-use request_engine::{Interrupt, TargetText};
+use request_engine::{ConnectionLimit, ConnectionVerdict, Interrupt, TargetText};
+use sha2::{Digest as _, Sha256};
 
 use crate::{
     Txn, WorkerThread,
@@ -42,4 +44,31 @@ pub(crate) fn step(lua: &Lua, worker: &WorkerThread, (txn, is_resumed): (Txn, bo
         txn.set_text(name, value.as_bytes())?;
     }
     Ok(Wait::None)
+}
+
+/// Sets `txn.is_admitted` if the policy in `txn.filters` admits the client, and the variables of its limit.
+pub(crate) fn admit(lua: &Lua, worker: &WorkerThread, txn: Txn) -> Result<()> {
+    let route = txn.text("txn.route")?;
+    let parameters = txn.text("txn.filters")?;
+    let target = TargetText {
+        backend: "",
+        route: &route.to_str_lossy(),
+        parameters: &parameters.to_str_lossy(),
+    };
+    let client = txn.fetch("src", ())?.to_str_lossy().parse().ok();
+
+    let mut session = EngineSession::new([]);
+    let mut host = EngineHost::new(lua, worker, Some(&txn), &mut session);
+    match worker.engine.admit_connection(&mut host, target, client) {
+        Ok(ConnectionVerdict::Admitted(limit)) => {
+            if let Some(ConnectionLimit { key, connections }) = limit {
+                txn.set_text("txn.connection_key", &Sha256::digest(key)[..20])?;
+                txn.set("txn.connection_limit", connections)?;
+            }
+            txn.set("txn.is_admitted", 1)
+        }
+        // A lookup in a map never waits.
+        Ok(ConnectionVerdict::Denied) | Err(Interrupt::Pending) => Ok(()),
+        Err(Interrupt::Failed(error)) => Err(mlua::Error::runtime(error)),
+    }
 }

@@ -36,7 +36,7 @@ pub(crate) fn outcome_of_reply(reply: &Reply) -> String {
 pub(crate) fn encoded_body(reply: &Reply) -> Option<Vec<u8>> {
     match &reply.body {
         ReplyBody::Text(text) if !text.is_empty() => Some(BASE64_STANDARD.encode(text).into()),
-        ReplyBody::Text(_) | ReplyBody::ErrorPage => None,
+        ReplyBody::Text(_) | ReplyBody::ErrorPage | ReplyBody::Stored(_) => None,
     }
 }
 
@@ -64,6 +64,10 @@ pub(crate) fn variables(decision: &Decision, target: &[u8]) -> Vec<Variable> {
     let mut variables = Vec::new();
     match &decision.action {
         Action::Upload { .. } | Action::Close => return variables,
+        Action::Reply(Reply {
+            body: ReplyBody::Stored(keys),
+            ..
+        }) => variables.push(("txn.stored_reply", keys.clone().into())),
         Action::Reply(reply) => variables.extend(encoded_body(reply).map(|body| ("txn.reply", body))),
         Action::Forward(forward) => {
             add_forward(&mut variables, forward, target);

@@ -108,6 +108,8 @@ fn start(lua: &Lua, (settings, max_headers): (String, usize)) -> mlua::Result<Ta
         ("convert", bind(lua, &worker, stages::convert)?),
         ("decide", bind(lua, &worker, action::step)?),
         ("route_connection", bind(lua, &worker, connections::step)?),
+        ("admit_connection", bind(lua, &worker, connections::admit)?),
+        ("stored_body", bind(lua, &worker, respond::stored_body)?),
         (
             "scan_sockets",
             lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?,

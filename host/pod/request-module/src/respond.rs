@@ -1,7 +1,7 @@
 //! The stages that need the response.
 
-use mlua::{Lua, Result, Value};
-use request_engine::{Headers, Interrupt, Reason, Reply, ResponsePlan};
+use mlua::{Lua, LuaString, Result, Value};
+use request_engine::{Headers, Interrupt, MapName, Reason, Reply, ResponsePlan};
 
 use crate::{
     Txn, WorkerThread, checks, effects,
@@ -18,6 +18,19 @@ fn undecided() -> mlua::Error {
 
 fn response_status(txn: &Txn) -> Result<u16> {
     Ok(txn.sample("status", ())?.unwrap_or(0))
+}
+
+/// Returns the body of a reply that the service `send_stored_reply` streams.
+pub(crate) fn stored_body(lua: &Lua, worker: &WorkerThread, keys: String) -> Result<LuaString> {
+    let fragment = |key: &str| {
+        let found = worker.maps.lookup(lua, MapName::Routes, key.as_bytes());
+        found.ok()?.as_deref().map(str::to_owned)
+    };
+    let body = worker
+        .engine
+        .stored_body(&keys, fragment)
+        .map_err(mlua::Error::runtime)?;
+    lua.create_string(&*body)
 }
 
 /// Applies the result of the plugins' response phases. The rules fail the response unless this removes their list.

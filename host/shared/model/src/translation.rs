@@ -162,6 +162,9 @@ pub trait TlsFiles {
     /// Returns why [`Self::ca_file`] would reject the text.
     fn ca_error(&mut self, pem: &str) -> HostResult<Option<String>>;
 
+    /// Returns the CAs of this machine as PEM. They are read once for each process.
+    fn system_cas(&mut self) -> HostResult<&'static str>;
+
     fn crt_list_entry(&mut self, list: &str, certificate: &str, names: &[String]) -> HostResult<()>;
 }
 

@@ -24,7 +24,7 @@ mod target;
 mod tests;
 pub mod text;
 
-pub use self::listed::ListedFacts;
+pub use self::listed::{ListedFacts, OptionOrigin};
 pub use address_lists::{AddressPage, ListReference, MAX_NETWORKS, PageResult, store_networks};
 pub use block::{Block, Location, LocationMatch, Rule};
 pub use checks::Check;
@@ -43,4 +43,4 @@ pub use prefixes::can_match_path;
 pub use regex_lite::Regex;
 pub use restrictions::{Restrictions, Winner};
 pub use route::{Candidate, MapEntry, Route, RouteEntries};
-pub use target::{CLOSED_BACKEND, DEFAULT_BACKEND, MOVED_BACKEND, StoredSettings, Target};
+pub use target::{CLOSED_BACKEND, DEFAULT_BACKEND, MOVED_BACKEND, REJECTING_BACKEND, StoredSettings, Target};

@@ -23,6 +23,18 @@ pub struct ListedFacts {
     /// Whether HAProxy uses TLS to the backend, and verifies its certificate.
     #[serde(skip_serializing_if = "is_default")]
     pub is_verified: bool,
+    /// The options of each level, the outermost first. Only `haptic explain` requests them.
+    #[serde(skip_serializing_if = "is_default")]
+    pub origins: Vec<OptionOrigin>,
+}
+
+/// An effective option, and what has set it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OptionOrigin {
+    /// The name of RoutePolicy's field.
+    pub field: String,
+    pub value: Value,
+    pub origin: String,
 }
 
 impl ListedFacts {

@@ -125,6 +125,14 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 // === impl Policy ===
 
 impl Policy {
+    /// Returns the policy that admits no client.
+    pub fn deny_all() -> Self {
+        Self {
+            addresses: vec![(AddressAction::Deny, "all".to_owned())],
+            ..Self::default()
+        }
+    }
+
     /// Returns whether the policy has no effect. Empty items of `guards` do not count, because they only record the
     /// level at which checks run.
     pub fn is_empty(&self) -> bool {
@@ -210,6 +218,7 @@ impl Policy {
         let lists = inline.chain(self.limits.iter().flat_map(|limit| &limit.exempt));
         let mut networks = lists
             .chain(&self.trusted_proxies)
+            .chain(self.fixed_response.iter().flat_map(|response| &response.exempt))
             .filter(|list| *list != "all")
             .flat_map(|list| list.split(','));
         if let Some(invalid) = networks.find(|network| !text::is_network(network)) {

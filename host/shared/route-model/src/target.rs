@@ -10,6 +10,8 @@ use crate::{Check, Filters, Fragments, Level, Limits, ListedFacts, Policy, Targe
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
+/// The name that no backend has, so that HAProxy closes a TCP or TLS connection.
+pub const REJECTING_BACKEND: &str = "none";
 /// The backend that responds with 404.
 pub const DEFAULT_BACKEND: &str = "haptic-default";
 /// The backend of an entry that passes its requests from the Ingresses to a shared Gateway. The name of its route is

@@ -3,6 +3,7 @@
 
 pub mod cgroup;
 pub mod json;
+pub mod labels;
 
 mod accept;
 mod atomic_file;

@@ -1,11 +1,15 @@
 //! Selects the cryptography of TLS, and reads the fields of a certificate that webpki does not expose. It verifies
 //! nothing.
 
+mod system;
+
 use rustls::crypto::{CryptoProvider, ring};
 use x509_parser::{
     certificate::{X509Certificate, X509CertificateParser},
     nom::Parser as _,
 };
+
+pub use self::system::{SystemCas, system_cas};
 
 /// Returns the cryptography of haptic's own TLS connections. HAProxy uses its own library for traffic.
 #[expect(deprecated, reason = "ring has no post-quantum key exchange; see SECURITY.md")]

@@ -210,25 +210,12 @@ cases:
   - name: streams-of-a-gateway
     gateway: *streams
     routes: *stream-routes
-    policies: [{targets: [Gateway/edge], allowList: [<net>.7]}]
-    findings: [RouteClosed]
+    policies: [{targets: [Gateway/edge], authUrl: "http://<auth>/"}]
+    findings: [RouteClosed spec.authUrl ... needs HTTP]
+    forbidden_findings: [UnresolvedReference has the backend]
     requests:
       - {<<: *tcp, expect: *refused}
       - {<<: *tls, expect: *refused}
-
-  - name: streams
-    gateway: *streams
-    routes: *stream-routes
-    policies:
-      - {targets: [TCPRoute/tcp, TLSRoute/tls], denyList: [<client>]}
-      - {targets: [Gateway/edge], responseHeaders: [{name: X-From, value: gateway}]}
-      - {targets: [Gateway/edge/tcp-2], connectionLimit: 2}
-    findings: [RouteClosed]
-    statuses: {tcproutes/tcp-2: {Gateway/edge/tcp-2: Accepted=True PartiallyInvalid=True}}
-    requests:
-      - {<<: *tcp, expect: *refused}
-      - {<<: *tls, expect: *refused}
-      - {<<: *tcp, port: 8091, expect: {backend: app}}
 
   - name: access-annotation-on-a-route
     routes: [{annotations: {haptic.rs/allow-list: 10.0.0.0/8}, rules: [{path: /admin}]}, *open]

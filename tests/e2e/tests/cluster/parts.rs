@@ -7,3 +7,4 @@ mod hosts;
 mod pod;
 mod rbac;
 mod route_policies;
+mod teams;

@@ -294,7 +294,7 @@ async fn render_prints_the_configuration_and_its_files_but_no_key() -> Result<()
 
 #[tokio::test]
 #[ignore = "make test"]
-async fn diff_prints_the_verdict_first() -> Result<()> {
+async fn diff_prints_the_routes_and_then_the_verdict() -> Result<()> {
     let old = Shop::open().await?;
     let new = Shop::open().await?;
     for (path, text) in [
@@ -323,15 +323,16 @@ async fn diff_prints_the_verdict_first() -> Result<()> {
         same.err
     );
     new.write("standalone/new.yaml", &new.route("new", "new.localhost"))?;
-    for (version, first, expected) in [
+    for (version, verdict, expected) in [
         ("3.4", "runtime\n", "run add backend"),
         ("3.2", "reload\n", "HAProxy 3.2 cannot add a backend at run time"),
     ] {
         let mut rest = from.clone();
         rest.extend(["--haproxy-version", version]);
         let outcome = haptic(&with("diff", &directories(&new), &rest))?;
+        let start = format!("+ new.localhost/: public; to shop/new:80\n\n{verdict}");
         ensure!(
-            outcome.out.starts_with(first) && outcome.out.contains(expected),
+            outcome.out.starts_with(&start) && outcome.out.contains(expected),
             "{version}: {}{}",
             outcome.out,
             outcome.err

@@ -75,7 +75,7 @@ async fn render_and_diff_print_no_password_hash() -> Result<()> {
         "{printed}"
     );
     let printed = haptic("diff", &["--from".as_ref(), before.manifests().as_ref()])?;
-    assert!(printed.starts_with("reload") && !printed.contains(hash), "{printed}");
+    assert!(printed.contains("\nreload\n") && !printed.contains(hash), "{printed}");
     haptic("render", &["--out".as_ref(), shop.state().as_ref()])?;
     let holds_hash = |file: &PathBuf| fs::read_to_string(shop.state().join(file)).is_ok_and(|text| text.contains(hash));
     assert!(

@@ -532,3 +532,40 @@ fn loads_only_the_vocabularies_that_the_objects_use() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "make test"]
+fn the_values_of_a_guest_on_a_shared_host_are_complete() -> Result<()> {
+    let external = |name: &str| json!({ "type": "ExternalName", "externalName": name, "ports": [{ "port": 80 }] });
+    let guest = |namespace: &str| {
+        let mut guest = ingress("guest", "shop.example", &format!("/{namespace}"), &[]);
+        guest["metadata"]["namespace"] = namespace.into();
+        guest
+    };
+    let objects = [
+        service("shop", "web"),
+        on_own_host("shop", &[]),
+        object("Service", "wiki", "web", "spec", external("nas.corp.test")),
+        guest("wiki"),
+        object("Service", "zoo", "web", "spec", external("web.shop.svc.cluster.local")),
+        guest("zoo"),
+    ];
+
+    let values: Value = serde_norway::from_str(&run(&[&objects], &["--output", "values"])?.out)?;
+
+    let names = &values["config"]["extraContext"]["external_names"];
+    assert_eq!(names["allowed_names"], json!(["nas.corp.test"]), "{values:#}");
+    assert_eq!(names["cross_namespace"], true, "{values:#}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test"]
+fn the_service_of_a_login_needs_no_endpoints_in_the_input() -> Result<()> {
+    let web = on_own_host("web", &[("auth-url", "http://web.shop.svc/verify")]);
+
+    let report = report(&[service("shop", "web"), web], &[], 0)?;
+
+    assert!(!report.to_string().contains("ready endpoint"), "{report:#}");
+    Ok(())
+}

@@ -1,5 +1,7 @@
 //! Backend protocols, TLS passthrough and HTTP/3, with the real clients and servers of `haptic-traffic`.
 
+mod alpn;
+
 use std::{fs, net::SocketAddr, process::Stdio};
 
 use anyhow::{Context as _, Result, ensure};

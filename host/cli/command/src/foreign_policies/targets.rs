@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_model::ObjectRef;
 use haptic_store::RawObject;
-use haptic_util::json::{items, text};
+use haptic_util::{
+    json::{items, text},
+    labels,
+};
 use serde_json::Value;
 
 use crate::gateway_api;
@@ -98,7 +101,7 @@ impl ServedObjects {
             for (object, candidate) in &self.0 {
                 let is_in_scope =
                     *object.kind == *text(&selector["kind"]) && (!is_local || *object.namespace == *namespace);
-                if is_in_scope && candidate.matches_group(selector) && candidate.matches_labels(selector) {
+                if is_in_scope && candidate.matches_group(selector) && labels::selects(selector, &candidate.labels) {
                     add(object, selector);
                 }
             }
@@ -142,21 +145,6 @@ impl TargetCandidate {
     fn matches_group(&self, reference: &Value) -> bool {
         let group = text(&reference["group"]);
         group.is_empty() || group == self.group || (group == "core" && self.group.is_empty())
-    }
-
-    fn matches_labels(&self, selector: &Value) -> bool {
-        let holds = |expression: &Value| {
-            let label = &self.labels[text(&expression["key"])];
-            match text(&expression["operator"]) {
-                "In" => items(&expression["values"]).contains(label),
-                "NotIn" => !items(&expression["values"]).contains(label),
-                "DoesNotExist" => label.is_null(),
-                _ => !label.is_null(),
-            }
-        };
-        let mut labels = selector["matchLabels"].as_object().into_iter().flatten();
-        labels.all(|(name, value)| self.labels[name] == *value)
-            && items(&selector["matchExpressions"]).iter().all(holds)
     }
 }
 

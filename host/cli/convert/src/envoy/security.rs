@@ -135,11 +135,9 @@ impl PolicyConverter<'_> {
             format!("http://{}.{namespace}.svc:{port}{target}", text(&service["name"])),
         );
         self.copy("extAuth/http", &[("headersToBackend", "authResponseHeaders")]);
-        self.take("extAuth/headersToExtAuth");
+        self.set("authProtocol", "envoy");
+        self.copy("extAuth", &[("headersToExtAuth", "authSentHeaders")]);
         self.take_if("extAuth/failOpen", false);
-        let remark = "the protocol of spec.extAuth: authUrl sends GET with all headers, names the original request in \
-            X-Original-Method and X-Original-URL, and passes no redirect to the client; set authSignin for a login page";
-        self.remarks.unconverted.insert(remark.to_owned());
     }
 
     fn read_jwt(&mut self) {
@@ -174,6 +172,13 @@ impl PolicyConverter<'_> {
     }
 
     fn read_oidc(&mut self) {
+        if let Some(secret) = self.get("oidc/clientIDRef/name").as_str() {
+            let remark = format!(
+                "spec.oidc.clientIDRef: a RoutePolicy has the client ID itself; copy the key client-id of Secret {secret} \
+                 to spec.oidc.clientID, and convert again"
+            );
+            self.remarks.unconverted.insert(remark);
+        }
         if self.get("oidc/provider/issuer").is_null() || self.get("oidc/clientID").is_null() {
             return;
         }

@@ -5,7 +5,7 @@ use haptic_route_reader::{
     has_rules, tcp_services,
 };
 use route_list::{Listener, MatchType, Protocol, Route};
-use route_model::{CLOSED_BACKEND, CandidateText, DEFAULT_BACKEND, Rule, Target, text};
+use route_model::{CLOSED_BACKEND, CandidateText, DEFAULT_BACKEND, REJECTING_BACKEND, Rule, Target, text};
 
 use super::{ListedRoute, ListedTarget, RouteState, labels};
 
@@ -144,7 +144,8 @@ impl ListedRoute {
 
     fn add_target(&mut self, weighted: &WeightedTarget, is_under_closed_path: bool) {
         let target = &weighted.target;
-        let is_closed = is_under_closed_path || target.backend == CLOSED_BACKEND;
+        let rejects_connections = target.backend == REJECTING_BACKEND && target.restricts_access();
+        let is_closed = is_under_closed_path || target.backend == CLOSED_BACKEND || rejects_connections;
         if is_closed {
             self.declared_state = RouteState::Closed;
         }
@@ -153,7 +154,7 @@ impl ListedRoute {
             _ if is_closed => Some(403),
             _ if target.filters.redirect.is_some() => target.filters.redirect,
             "haptic-invalid" => Some(500),
-            "haptic-unavailable" => Some(503),
+            "haptic-unavailable" | REJECTING_BACKEND => Some(503),
             DEFAULT_BACKEND if has_rules(target) => return,
             DEFAULT_BACKEND => Some(404),
             _ => None,
@@ -183,7 +184,8 @@ fn always_responds(Target { policy, .. }: &Target) -> bool {
         .iter()
         .chain(&policy.server.rules)
         .chain(&policy.location.rules);
-    policy.fixed_response.is_some() || rules.any(|rule| matches!(rule, Rule::Return { .. }))
+    let response = policy.fixed_response.as_ref();
+    response.is_some_and(|response| response.exempt.is_none()) || rules.any(|rule| matches!(rule, Rule::Return { .. }))
 }
 
 /// Reads the Service from a name of the form `NAMESPACE_OWNER_SERVICE_PORT`, as the access log does.

@@ -7,10 +7,10 @@ use haptic_route_reader::{
     display::{decode, printable},
 };
 use request_engine::{
-    CLOSED_PATH_BACKEND, Environment as _, Forward, FoundRoute, INVALID_BACKEND, IncomingRequest, Interrupt, Pending,
-    Stage,
+    CLOSED_PATH_BACKEND, ConnectionVerdict, Environment as _, Forward, FoundRoute, INVALID_BACKEND, IncomingRequest,
+    Interrupt, Pending, Stage,
 };
-use route_model::{CLOSED_BACKEND, DEFAULT_BACKEND, Target, TargetText};
+use route_model::{CLOSED_BACKEND, DEFAULT_BACKEND, REJECTING_BACKEND, Target, TargetText};
 
 use super::{
     effects::EffectDetails,
@@ -110,15 +110,29 @@ impl Frontend {
         }
         let found = found.unwrap_or_default();
         note_route(environment, &found);
-        let action = match found.target.as_deref().map(|target| TargetText::split(target).backend) {
-            Some(backend) if backend_status(backend).is_none() => Action::Forward {
-                backend: backend.to_owned(),
+        let action = match found.target.as_deref().map(TargetText::split) {
+            Some(target) if self.admits_connection(environment, target) => Action::Forward {
+                backend: target.backend.to_owned(),
                 target: None,
                 edited_headers: Vec::new(),
             },
             _ => Action::Close,
         };
         (found, Vec::new(), action)
+    }
+
+    fn admits_connection(&self, environment: &mut OfflineEnvironment<'_, '_>, target: TargetText<'_>) -> bool {
+        if target.backend == REJECTING_BACKEND || backend_status(target.backend).is_some() {
+            return false;
+        }
+
+        let verdict = self
+            .engine
+            .admit_connection(environment, target, Some(self.sent.client));
+        if let Err(Interrupt::Failed(error)) = verdict {
+            environment.report(error);
+        }
+        matches!(verdict, Ok(ConnectionVerdict::Admitted(_)))
     }
 
     fn run_request(

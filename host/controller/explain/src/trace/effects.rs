@@ -175,8 +175,10 @@ impl OfflineEnvironment<'_, '_> {
                     .unwrap_or_default()
             }
             Action::Reply(reply) => {
-                if let ReplyBody::Text(body) = &reply.body {
-                    self.details.add("body", &lossy(body));
+                match &reply.body {
+                    ReplyBody::Text(body) => self.details.add("body", &lossy(body)),
+                    ReplyBody::Stored(digests) => self.details.add("body", digests),
+                    ReplyBody::ErrorPage => {}
                 }
                 let mut edits = decision.response.edits_of_reply(reply);
                 edits.added.retain(|(name, _)| name != b"location");

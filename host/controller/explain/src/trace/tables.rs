@@ -311,6 +311,7 @@ impl Candidate {
         }
 
         Some(Self {
+            options: haptic_route_reader::option_origins(render, text),
             route,
             conditions: tests.iter().map(|test| describe_test(test)).collect(),
             pattern: tests.iter().find_map(|test| path_pattern(test)),

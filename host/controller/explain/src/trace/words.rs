@@ -177,7 +177,9 @@ fn describe_policy(policy: &Policy) -> Vec<String> {
     });
     all.add_if(*preserve_path, "sends the path as the client has spelt it");
     all.add(fixed_response, |response| {
-        format!("responds with status {} itself", response.status)
+        let exempt = response.exempt.as_ref();
+        let exception = exempt.map_or_default(|networks| format!(", except to {networks}"));
+        format!("responds with status {} itself{exception}", response.status)
     });
     all.add_names("sets the request headers", request.iter().map(|[name, _]| name));
     all.add_names("edits the response headers", response.iter().map(|[_, name, _]| name));

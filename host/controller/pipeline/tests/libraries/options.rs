@@ -160,7 +160,7 @@ fn groups() -> Vec<Group> {
             group.valid.insert(key.clone(), valid);
             group
                 .invalid
-                .insert(key, invalid.replace("$TOO_LONG", &"a".repeat(5000)));
+                .insert(key, invalid.replace("$TOO_LONG", &"a".repeat(140_000)));
         }
         groups.push(group);
     }

@@ -87,6 +87,39 @@ fn work_is_linear_for_the_certificates_of_one_ingress() {
     );
 }
 
+#[test]
+fn a_label_renders_only_the_routes_that_it_concerns() {
+    let selector = json!({ "matchLabels": { "tier": "gold" } });
+    let policy =
+        json!({ "name": "gold", "mode": "enforced", "namespace_selector": selector, "spec": { "cors": true } });
+    let fixture = fixture().context(json!({ "platform_policies": [policy] }));
+    let renderer = fixture.renderer();
+
+    let [small, large] = [SMALL, 10 * SMALL].map(|size| {
+        let mut cluster = Cluster::new(&fixture, &renderer);
+        let mut objects: Vec<_> = (0..size).flat_map(shapes::team).collect();
+        objects.extend((size..2 * size).flat_map(shapes::plain_ingress));
+        objects.push(shapes::namespace("shop", &json!({})));
+        cluster.fuel_after(&objects);
+        cluster.fuel_after(&[]);
+
+        let selecting = cluster.fuel_after(&[shapes::namespace("tenant-000", &json!({ "tier": "gold" }))]);
+        let unrelated = cluster.fuel_after(&[shapes::namespace("shop", &json!({ "cost-centre": "7" }))]);
+        (selecting, unrelated)
+    });
+
+    let figures = format!("{small:?}, and {large:?} for ten times as many");
+    assert!(small.0 > small.1, "the policy has selected no route: {figures}");
+    assert!(100 * large.0 <= CONSTANT * small.0, "other namespaces run: {figures}");
+    assert!(100 * large.1 <= CONSTANT * small.1, "any label runs routes: {figures}");
+}
+
+fn fixture() -> Fixture {
+    let libraries = ["ssl", "annotations", "haproxy-ingress", "gateway"];
+    let libraries = libraries.map(|name| json!({ "name": name, "bundled": true }));
+    Fixture(json!({ "libraryRefs": libraries }))
+}
+
 /// Checks a shape that repeats the objects of one tenant. The change adds another tenant.
 fn assert_linear_in_tenants(tenant: fn(usize) -> Vec<Value>) {
     assert_linear(SMALL, |size| (0..size).flat_map(tenant).collect(), tenant, CONSTANT);
@@ -98,9 +131,7 @@ fn assert_linear(
     change: impl Fn(usize) -> Vec<Value>,
     change_limit: u64,
 ) {
-    let libraries = ["ssl", "annotations", "haproxy-ingress", "gateway"];
-    let libraries = libraries.map(|name| json!({ "name": name, "bundled": true }));
-    let fixture = Fixture(json!({ "libraryRefs": libraries }));
+    let fixture = fixture();
     let renderer = fixture.renderer();
     let installation = Cluster::new(&fixture, &renderer).fuel_after(&[]);
 

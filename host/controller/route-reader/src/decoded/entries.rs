@@ -70,8 +70,8 @@ fn implied_entries(entry: &DeclaredEntry) -> Vec<(String, String, String)> {
                 .collect()
         }
         // The HTTP route of a host with TLS passthrough only redirects.
-        TLS_HOSTS => entry
-            .value
+        TLS_HOSTS => TargetText::split(&entry.value)
+            .backend
             .strip_suffix(":tls")
             .map(|stem| with(PREFIX, &format!("{}/", entry.key), stem))
             .into_iter()

@@ -32,7 +32,7 @@ pub fn has_rules(target: &Target) -> bool {
 }
 
 /// Adds the tests of a value to the match, and returns its targets. A value that is not a route has none.
-pub(super) fn read(render: &mut RenderLookups<'_>, matching: &mut Match, value: &str) -> Vec<WeightedTarget> {
+pub(crate) fn read(render: &mut RenderLookups<'_>, matching: &mut Match, value: &str) -> Vec<WeightedTarget> {
     let texts = split(render, matching, value);
     let is_split = texts.len() > 1;
 

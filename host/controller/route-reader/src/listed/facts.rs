@@ -2,14 +2,36 @@
 
 use std::collections::BTreeMap;
 
-use route_model::{ListedFacts, text};
+use route_model::{ListedFacts, OptionOrigin, text};
 
-use crate::DeclaredEntry;
+use crate::{DeclaredEntry, RenderLookups};
 
 pub(super) const MAP: &str = "maps/haptic-route-facts.map";
 
 /// The entries of one object in [`MAP`].
 pub(super) struct FactIndex<'a>(BTreeMap<&'a str, &'a str>);
+
+/// Returns the origins of the options in the value of a route, if the render has requested them.
+pub fn option_origins(render: &mut RenderLookups<'_>, value: &str) -> Vec<OptionOrigin> {
+    if !render.has_map(MAP) {
+        return Vec::new();
+    }
+
+    let entries = render.starting_with(MAP, &ListedFacts::key_prefix(value));
+    let parts = entries.iter().map(|entry| (entry.key.as_str(), entry.value.as_str()));
+    let mut origins = Vec::new();
+    for origin in FactIndex(parts.collect())
+        .read(value)
+        .into_iter()
+        .flatten()
+        .flat_map(|facts| facts.origins)
+    {
+        if !origins.contains(&origin) {
+            origins.push(origin);
+        }
+    }
+    origins
+}
 
 impl<'a> FactIndex<'a> {
     pub(super) fn new(entries: &'a [DeclaredEntry]) -> Self {

@@ -2,7 +2,9 @@
 
 use request_engine::Protection;
 use route_list::{Access, Action, Backend, BackendRole, Limits, LoginMethod, Match, MatchType, Rate, Rewrite};
-use route_model::{AccessControl, Block, CLOSED_BACKEND, Filters, ListedFacts, Policy, Rule, Target, TargetText};
+use route_model::{
+    AccessControl, Block, CLOSED_BACKEND, Filters, ListedFacts, Policy, REJECTING_BACKEND, Rule, Target, TargetText,
+};
 use serde_json::{Map, Value};
 
 use crate::{ROUTES, RenderLookups, WeightedTarget};
@@ -141,12 +143,17 @@ fn action(target: &Target) -> Action {
     }
     match target.backend.as_str() {
         _ if target.filters.redirect.is_some() => Action::Redirect,
-        _ if target.policy.fixed_response.is_some() => Action::Respond,
+        _ if always_has_fixed_response(&target.policy) => Action::Respond,
         _ if target.policy.canary.is_some() || mirrors(target).next().is_some() => Action::Forward,
-        "haptic-invalid" | "haptic-unavailable" => Action::Error,
+        "haptic-invalid" | "haptic-unavailable" | REJECTING_BACKEND => Action::Error,
         "haptic-default" => Action::Respond,
         _ => Action::Forward,
     }
+}
+
+fn always_has_fixed_response(policy: &Policy) -> bool {
+    let response = policy.fixed_response.as_ref();
+    response.is_some_and(|response| response.exempt.is_none())
 }
 
 /// Returns the action of a policy whose first rule responds to every request, as that of a redirect annotation does.

@@ -35,6 +35,18 @@ struct Header {
 
 type Record = (FileId, Vec<Arc<RawObject>>);
 
+/// Returns the manifests of which a directory has records, without changing it.
+pub fn recorded_manifests(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in directory.read_dir()? {
+        let record = fs::read_to_string(entry?.path())?;
+        let header = serde_json::from_str::<Header>(record.lines().next().unwrap_or_default());
+        paths.extend(header.map(|header| header.path));
+    }
+    paths.sort();
+    Ok(paths)
+}
+
 // === impl LastGood ===
 
 impl LastGood {

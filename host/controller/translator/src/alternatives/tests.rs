@@ -23,7 +23,7 @@ fn warnings(translated: &Translated) -> usize {
 
 /// Counts the findings of the setting `default_annotations` with these options.
 fn count_warnings(options: &Value) -> usize {
-    let world = json!({ "first annotation-defaults": options });
+    let world = json!({ "first _platform-options default_annotations": options });
     warnings(&translate(crate::checks::declare_defaults, &Value::Null, &world))
 }
 

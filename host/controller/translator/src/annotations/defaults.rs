@@ -1,7 +1,7 @@
 //! The setting `default_annotations`.
 
 use crate::translation::{Collection, Finding, Reason, Result, Stop, Translation, settings::DEFAULT_ANNOTATIONS};
-use route_model::{AddressAction, Policy, regex};
+use route_model::{Policy, regex};
 use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -16,10 +16,8 @@ use crate::{
     dependencies::{self, Dependency, Dependent},
     ingress::{access, references::References},
     options::{Options, Role, option_role},
+    platform,
 };
-
-/// The options of the setting `default_annotations`, under the empty key.
-pub(crate) const DEFAULT_OPTIONS: Collection<(), Options> = Collection::new("annotation-defaults");
 
 /// The default access control of routes, by whether the default authentication applies: `true` or `false`.
 pub(crate) const DEFAULT_ACCESS: Collection<(String,), DefaultAccess> = Collection::new("default-access");
@@ -35,23 +33,6 @@ pub(crate) struct DefaultAccess {
     pub(crate) policy: Policy,
     /// The Service of the authentication server.
     pub(crate) auth_service: Option<Dependency>,
-}
-
-/// Returns whether the defaults give an option this value, or a list with it.
-pub(crate) fn has_value(translation: &mut Translation, option: &str, value: &str) -> Result<bool> {
-    let Some(defaults) = DEFAULT_OPTIONS.first_shared(translation, ())? else {
-        return Ok(false);
-    };
-
-    let default = defaults
-        .others
-        .get(option)
-        .cloned()
-        .unwrap_or_else(|| defaults.get(option));
-    Ok(match default {
-        Value::Array(items) => items.iter().any(|item| item == value),
-        default => default == value,
-    })
 }
 
 /// Returns whether a client could choose a server inside the cluster through `$host` in a URL of a route with these hosts.
@@ -70,21 +51,19 @@ pub(crate) fn read(translation: &mut Translation) -> Result<()> {
 
     let parsed = super::read(translation, &input)?;
     if !parsed.rejected.is_empty() {
-        let problem = "spec.extraContext.default_annotations has keys that are unknown, unsupported or invalid";
+        let problem = "default_annotations has keys that are unknown, unsupported or invalid";
         let hint = "fix or remove them; `haptic docs reference/annotations#value-forms` lists the forms";
-        return Err(Stop::invalid(
+        return Err(Stop::invalid_setting(
+            "default_annotations",
             format!("{problem}: {}", parsed.rejected.join(", ")),
             hint,
         ));
     }
     if parsed.summary.closed {
         let messages: Vec<_> = parsed.findings.iter().map(Finding::message_with_hint).collect();
-        let problem = format!(
-            "spec.extraContext.default_annotations would close every route: {}",
-            messages.join("; ")
-        );
+        let problem = format!("default_annotations would close every route: {}", messages.join("; "));
         let hint = "fix or remove it; `haptic docs annotations#nginx-snippets` lists what is translated";
-        return Err(Stop::invalid(problem, hint));
+        return Err(Stop::invalid_setting("default_annotations", problem, hint));
     }
     // Without raw text, the snippet would fail every Ingress.
     if parsed.summary.own.backend_snippet.is_some() {
@@ -100,7 +79,7 @@ pub(crate) fn read(translation: &mut Translation) -> Result<()> {
         ));
     }
 
-    DEFAULT_OPTIONS.emit(translation, (), &parsed.summary.own);
+    platform::OPTIONS.emit(translation, (platform::UNSELECTIVE,), &parsed.summary.own);
     Ok(())
 }
 
@@ -109,7 +88,7 @@ pub(crate) fn read(translation: &mut Translation) -> Result<()> {
 pub(crate) fn access(translation: &mut Translation, item: Value) -> Result<()> {
     let default_auth = item == "true";
     let namespace = translation.own_namespace()?;
-    let mut given: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
+    let mut given = platform::default_annotations(translation)?;
     let has_client_ca = given.client_ca().is_some();
     let has_checks = !CheckFamily::from_options(&given).is_empty();
     given.retain(|name| {
@@ -126,16 +105,17 @@ pub(crate) fn access(translation: &mut Translation, item: Value) -> Result<()> {
     let has_lists = address_lists::store_long(translation, &mut options)?.is_some()
         && config_maps::resolve(translation, references, &mut options, Loader::ThisUnit)?;
     let policy = if !has_lists || (options.auth_url.is_some() && resolved.auth.is_none()) {
-        Policy {
-            addresses: vec![(AddressAction::Deny, "all".to_owned())],
-            ..Policy::default()
-        }
+        Policy::deny_all()
     } else {
         Some(access::build_policy(&options, resolved.auth.as_ref())?)
             .filter(Policy::restricts_access)
             .unwrap_or_default()
     };
-    dependencies::publish(translation, &Dependent::Defaults, resolved.dependencies());
+    dependencies::publish(
+        translation,
+        &Dependent::platform(platform::UNSELECTIVE),
+        resolved.dependencies(),
+    );
     let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
     let closed = resolved.is_closed || has_client_ca || !has_lists;
     let access = DefaultAccess {

@@ -1,5 +1,6 @@
 //! The forms of annotation values. Each parser returns `None` for an invalid value.
 
+use crate::fixed_responses::{MAX_BODY_BYTES, REFERENCE_MARK};
 use crate::translation::distinct;
 use route_model::{
     Header, MAX_NETWORKS, Replacement, pattern, regex,
@@ -61,7 +62,10 @@ fn parse_native(form: Form, annotation: &Annotation<'_>, input: &AnnotationInput
         Form::Origins => json!(origins(list)),
         Form::Text => text_if(is_line(text, 1024)),
         Form::Lines => text.into(),
-        Form::Body => (untrimmed.len() <= 4096).then_some(untrimmed).into(),
+        Form::Body => {
+            let is_valid = untrimmed.len() <= MAX_BODY_BYTES && !untrimmed.starts_with(REFERENCE_MARK);
+            is_valid.then_some(untrimmed).into()
+        }
         Form::Template => text_if(is_template(&known())),
         Form::Url => text_if(is_url(&known())),
         Form::Location => text_if(is_location(&known())),

@@ -82,6 +82,16 @@ impl PlainOptions {
         }
     }
 
+    /// Replaces each option that `winner` sets.
+    pub(super) fn overlay(&mut self, winner: &Options) {
+        let mut options = self.to_options();
+        options.overlay(winner.clone());
+        *self = Self {
+            has_own_snippet: self.has_own_snippet,
+            ..Self::from_native(&options, &OptionMap::new())
+        };
+    }
+
     pub(crate) fn snippet(&self) -> Option<&str> {
         self.backend_snippet.as_deref()
     }

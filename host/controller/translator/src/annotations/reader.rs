@@ -237,7 +237,8 @@ impl<'a, 'host> TableReader<'a, 'host> {
         {
             return Ok(Some(expected));
         }
-        let is_long = text.chars().count() > MAX_CHARACTERS;
+        // A body has its own limit.
+        let is_long = key.form != Form::Body && text.chars().count() > MAX_CHARACTERS;
         let value = match (&key.values, &key.pattern) {
             (Some(values), _) => values.get(&text.to_lowercase()).cloned().unwrap_or_default(),
             _ if text.is_empty() || (is_long && !is_address_list) => Value::Null,

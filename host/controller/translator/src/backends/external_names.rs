@@ -6,7 +6,7 @@ use super::{Backend, Outage};
 use crate::{
     destinations,
     services::ServiceSpec,
-    translation::{Finding, Reason, Resource, Result, Setting, Stop, Translation, settings::EXTERNAL_NAMES},
+    translation::{Detail, Finding, Reason, Resource, Result, Setting, Stop, Translation, settings::EXTERNAL_NAMES},
 };
 
 const DNS_SERVERS: Setting<Vec<String>> = Setting::new("dns_servers");
@@ -64,7 +64,8 @@ pub(super) fn check(translation: &mut Translation, backend: &Backend, host: &str
     if owner.is_some_and(|owner| owner != backend.namespace) && !settings.cross_namespace && !has_own_dns {
         let message = format!("{} is an ExternalName for another namespace: {host}", backend.label());
         let hint = "set extraContext.external_names.cross_namespace; until then clients get 503";
-        translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, hint));
+        let finding = Finding::warning(Reason::UnresolvedReference, &message, hint);
+        translation.warn(&finding.with_detail(Detail::OtherNamespace));
         return Ok(Some(Outage("ExternalNameNotAllowed", message)));
     }
     if !is_valid(host) {

@@ -13,6 +13,7 @@ use crate::{
     options::OptionMap,
     secrets::{self, DataObject, OnInvalidPair},
     services::ServicePort,
+    trusted_cas,
 };
 
 const CLEARTEXT_HTTP2: [&str; 3] = ["kubernetes.io/h2c", "h2c", "http2"];
@@ -46,7 +47,7 @@ pub(super) fn keywords(
         is_external: external.is_some(),
         has_health_check: backend.keywords.get("check").is_some_and(|check| check == true),
     };
-    let keywords = match &backend.gateway {
+    let mut keywords = match &backend.gateway {
         Some(gateway) => connection().gateway_keywords(translation, gateway)?,
         None if backend.kind == BackendKind::Shared => connection().shared_keywords(translation, app_protocol)?,
         None if backend.kind == BackendKind::Tcp || (backend.policy.is_empty() && app_protocol.is_none()) => {
@@ -59,6 +60,12 @@ pub(super) fn keywords(
         && let Ok(keywords) = &keywords
     {
         report_external(translation, backend, keywords);
+    }
+
+    if let Ok(keywords) = &mut keywords
+        && let Some(file) = keywords.get_mut("ca_file").filter(|file| **file == SYSTEM_CA)
+    {
+        *file = trusted_cas::file(translation)?.into();
     }
     Ok(keywords)
 }

@@ -62,9 +62,6 @@ pub(crate) struct BackendRules {
     note: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
     directives: Vec<String>,
-    /// The address lists for connections, each with its name.
-    #[serde(skip_serializing_if = "is_default")]
-    networks: Vec<(&'static str, Vec<String>)>,
 }
 
 #[derive(PartialEq, Serialize)]
@@ -132,11 +129,6 @@ impl BackendRules {
         let written = [("server", options.timeout_server), ("connect", options.timeout_connect)];
         self.timeouts
             .extend(written.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?))));
-        let lists = [("allow-list", options.allow_list), ("deny-list", options.deny_list)];
-        self.networks = lists
-            .into_iter()
-            .filter_map(|(name, list)| Some((name, non_empty(list?)?)))
-            .collect();
     }
 
     /// Returns the rules of a backend that only takes its timeouts from each request's route.

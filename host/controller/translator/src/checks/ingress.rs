@@ -12,9 +12,10 @@ use route_model::{Filters, Match, OuterPolicy, Target};
 
 use super::{CheckFamily, CheckOwner, DeclaredCheck};
 use crate::{
-    ingress::{parent_wildcard, target::TargetSettings},
+    ingress::{parent_wildcard, summary::IngressSummary, target::TargetSettings},
     options::Options,
-    policies::{self, filters::ReservedHeaders, outer},
+    platform::{self, enclosure::Enclosure},
+    policies::{self, filters::ReservedHeaders, merge::MergedPolicies, outer},
 };
 
 /// The OIDC redirect paths that an Ingress's own paths match, by its namespace and name.
@@ -24,6 +25,7 @@ pub(crate) const CALLBACKS: Collection<(String, String), Callback> = Collection:
 pub(crate) struct IngressChecks {
     pub(crate) defaults: Vec<DeclaredCheck>,
     pub(crate) own: Vec<DeclaredCheck>,
+    pub(crate) enclosure: Enclosure,
     /// The filters for the responses of the defaults' checks.
     default_filters: Filters,
 }
@@ -36,12 +38,29 @@ pub(crate) fn report_taken_callbacks(translation: &mut Translation, Ingress { me
         .try_for_each(|callback| callback.report_if_taken(translation))
 }
 
+/// Returns the checks of the platform's defaults that an Ingress keeps, or why they close its routes.
+fn platform_checks(
+    translation: &mut Translation,
+    summary: &IngressSummary,
+    options: &Options,
+) -> Result<std::result::Result<Vec<DeclaredCheck>, String>> {
+    if !summary.has_platform_checks {
+        return Ok(Ok(Vec::new()));
+    }
+
+    let kept = MergedPolicies::from_defaults(translation, &summary.platform.default_level(), options)?;
+    Ok(kept
+        .invalid
+        .or(kept.unresolved)
+        .map_or(Ok(kept.parsed.resolved.checks), Err))
+}
+
 impl IngressChecks {
     /// Declares the checks. Returns `None` after a finding if one cannot be enforced.
     pub(crate) fn declare(
         translation: &mut Translation,
         Metadata { namespace, name, .. }: &Metadata,
-        named_policies: &[String],
+        summary: &IngressSummary,
         options: &Options,
     ) -> Result<Option<Self>> {
         let mut defaults = Ok(Vec::new());
@@ -49,20 +68,18 @@ impl IngressChecks {
         let mut default_filters = Filters::default();
         if options.default_checks.is_some() {
             let applies = |name: &str| name.ends_with("response-headers");
-            let settings = TargetSettings {
-                https_redirect: false,
-                public_https_port: 443,
-                hsts: String::new(),
-            };
-            default_filters = outer::filters(&outer::default_options(translation)?, applies, &settings)?;
+            let default_annotations = platform::default_annotations(translation)?;
+            default_filters = outer::filters(&default_annotations, applies, &TargetSettings::neutral())?;
             defaults = super::read_default_checks(translation)?;
         }
         if !CheckFamily::from_options(options).is_empty() {
-            policy_checks = policies::ingress::checks(translation, namespace, name, named_policies)?;
+            policy_checks = policies::ingress::checks(translation, namespace, name, &summary.policies)?;
         }
-        let (defaults, mut own) = match (defaults, policy_checks) {
-            (Ok(defaults), Ok(own)) => (defaults, own),
-            (Err(problem), _) | (_, Err(problem)) => {
+        let inherited = platform_checks(translation, summary, options)?;
+        let enclosure = Enclosure::read(translation, &summary.platform)?;
+        let (defaults, mut own, inherited, enclosure) = match (defaults, policy_checks, inherited, enclosure) {
+            (Ok(defaults), Ok(own), Ok(inherited), Ok(enclosure)) => (defaults, own, inherited, enclosure),
+            (Err(problem), ..) | (_, Err(problem), ..) | (.., Err(problem), _) | (.., Err(problem)) => {
                 translation.warn(&Finding::warning(Reason::UnresolvedReference, problem, ""));
                 return Ok(None);
             }
@@ -75,8 +92,11 @@ impl IngressChecks {
             return Ok(None);
         };
         own.extend(annotated);
+        own.extend(inherited);
+        // A limit that the platform enforces too must count a request once.
+        own.retain(|declared| enclosure.checks().all(|outer| outer.check != declared.check));
         own.sort_by_key(|check| check.stage);
-        let mut reserved = ReservedHeaders::default();
+        let mut reserved = enclosure.reserved_headers();
         reserved.add_checks(&defaults);
         if let Some(problem) = reserved.find_overwritten(&own, &options) {
             translation.warn(&Finding::warning(Reason::RouteConflict, problem, ""));
@@ -85,22 +105,29 @@ impl IngressChecks {
         Ok(Some(Self {
             defaults,
             own,
+            enclosure,
             default_filters,
         }))
     }
 
-    /// Removes the edits of the headers that the checks of the defaults set.
+    /// Returns the checks that run before the Ingress's own.
+    pub(crate) fn outer(&self) -> impl Iterator<Item = &DeclaredCheck> {
+        self.defaults.iter().chain(self.enclosure.checks())
+    }
+
+    /// Removes the edits of the headers that the outer checks set.
     pub(crate) fn protect_headers(&self, translation: &mut Translation, options: &mut Options) {
         let mut reserved = ReservedHeaders::default();
-        reserved.add_checks(&self.defaults);
+        reserved.add_checks(&self.outer().cloned().collect::<Vec<_>>());
         for name in distinct(reserved.remove_from_options(options)) {
-            let message = format!("the edit of the header {name} is skipped, because default_annotations sets it");
+            let message = format!("the edit of the header {name} is skipped, because a check of the operator sets it");
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "remove the edit"));
         }
     }
 
-    /// Adds the checks of the defaults to a target that has the Ingress's own.
-    pub(crate) fn complete(&self, translation: &mut Translation, target: &mut Target) {
+    /// Adds the checks of the defaults and the enforced policies to a target that has the Ingress's own options.
+    pub(crate) fn complete(&self, translation: &mut Translation, target: &mut Target, matching: &Match) {
+        let mut levels = self.enclosure.levels_for(&mut target.filters, matching);
         if !self.defaults.is_empty() {
             let mut filters = Filters {
                 body: target.filters.body,
@@ -115,9 +142,14 @@ impl IngressChecks {
             };
             // The Ingress's options have the defaults' CORS, unless it replaces that.
             outer::set_cors(&mut level, &target.filters);
-            target.enclose(&[level]);
+            levels.insert(0, level);
         }
-        for setting in super::limitations::list(target, &self.defaults, &self.own) {
+        if !levels.is_empty() {
+            target.enclose(&levels);
+        }
+
+        let outer: Vec<_> = self.outer().cloned().collect();
+        for setting in super::limitations::list(target, &outer, &self.own) {
             let message = format!("the Ingress is served without {setting}");
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, ""));
         }
@@ -144,6 +176,7 @@ impl IngressChecks {
         for (login, path) in self
             .own
             .iter()
+            .chain(self.enclosure.checks())
             .filter_map(|own| Some((&own.check.id, own.callback.as_ref()?)))
         {
             let mut lengths = BTreeMap::new();

@@ -1,6 +1,6 @@
 //! Applies the access control of the setting `default_annotations` to the routes of `declare_route`.
 
-use route_model::{AccessControl, Block, CLOSED_BACKEND, Check, OuterPolicy, Policy, Route, Target};
+use route_model::{AccessControl, Block, Check, OuterPolicy, Policy, Route, Target};
 
 use crate::{
     annotations::{
@@ -15,8 +15,6 @@ use crate::{
 pub(super) struct DefaultProtection {
     access: DefaultAccess,
     checks: Vec<Check>,
-    /// The namespace whose budgets apply to a route without a name.
-    own_namespace: String,
 }
 
 impl DefaultProtection {
@@ -43,34 +41,12 @@ impl DefaultProtection {
             return Ok(None);
         }
 
-        Ok(Some(Self {
-            access,
-            checks,
-            own_namespace: translation.own_namespace()?,
-        }))
+        Ok(Some(Self { access, checks }))
     }
 
-    /// Returns the route with the defaults before its own policy, or why it must be closed.
-    pub(super) fn cover(&self, mut route: Route) -> std::result::Result<Route, String> {
-        if route.targets.iter().all(|target| target.backend == CLOSED_BACKEND) {
-            return Ok(route);
-        }
-        if let Some(problem) = self.find_problem(&route) {
-            return Err(format!("the access control in default_annotations {problem}"));
-        }
-
-        if route.name.is_empty() && route.is_plain() {
-            route.name = format!("{}/unnamed", self.own_namespace);
-        }
-        route.apply_checks()?;
-        route.targets.iter_mut().for_each(|target| self.enclose(target));
-        Ok(route)
-    }
-
-    fn find_problem(&self, route: &Route) -> Option<&'static str> {
+    pub(super) fn find_problem(&self, route: &Route) -> Option<&'static str> {
         let is_conditional = route.targets.len() > 1 || !route.matching.tests.is_empty();
         let has_own_blocks = route.targets.iter().any(|target| has_blocks(&target.policy));
-        let is_prepared = |target: &Target| target.stored.is_some() || !target.levels.is_empty();
 
         if self.access.closed {
             Some("has a client CA, which only Ingresses support, or an error; see the configuration's findings")
@@ -80,14 +56,13 @@ impl DefaultProtection {
             Some("needs a listener for a route with tests or several targets")
         } else if has_own_blocks && has_blocks(&self.access.policy) {
             Some("has an nginx snippet, so the route cannot have `server` or `location`")
-        } else if route.targets.iter().any(is_prepared) {
-            Some("cannot apply to a target with `stored` or `levels`")
         } else {
             None
         }
     }
 
-    fn enclose(&self, target: &mut Target) {
+    /// Returns the level around a target, and gives the target the snippets of that level.
+    pub(super) fn level_for(&self, target: &mut Target) -> OuterPolicy {
         let default = &self.access.policy;
         let mut level = OuterPolicy {
             access: AccessControl::from(default.clone()),
@@ -101,12 +76,7 @@ impl DefaultProtection {
             target.policy.server = default.server.clone();
             target.policy.location = default.location.clone();
         }
-
-        // A level belongs to the guard at its own position, so the route's guards must follow it.
-        let own_guards = std::mem::take(&mut target.policy.guards);
-        target.enclose(&[level]);
-        target.policy.guards.extend(own_guards);
-        target.update_shortcut();
+        level
     }
 }
 

@@ -1,5 +1,6 @@
 //! Programs the listeners of a Gateway or a ListenerSet, and emits what routes and statuses need to know of them.
 
+mod alpn;
 pub(crate) mod certificates;
 #[cfg(test)]
 mod tests;
@@ -214,6 +215,10 @@ impl ParentListener {
             shared: false,
             is_unused: false,
         }
+    }
+
+    pub(crate) fn serves_http(&self) -> bool {
+        matches!(self.mode, ListenerMode::Http | ListenerMode::Https)
     }
 
     /// Returns whether the listener has the section name and the port of a reference.

@@ -1,21 +1,19 @@
 //! ReferenceGrants, namespace selectors and the scope of host names.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 
 use crate::{
     gateway::{
         conditions::Problem,
         objects::{ApiObject, GROUP, valid_items},
     },
+    selectors::{LabelSelector, namespace_labels},
     translation::{Collection, Parsed, Reason, Resource, Result, Translation},
 };
 
 /// The set of the references to the core group that ReferenceGrants allow. A key has the target's namespace, the
 /// source's kind and namespace, and the target's kind and name. The name is empty for all objects of that kind.
 const GRANTS: Collection<(String, String, String, String, String), bool> = Collection::new("_gateway-grants");
-
-const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// The kind and the namespace of an object that refers to another.
 #[derive(Clone, Copy)]
@@ -63,21 +61,6 @@ pub(crate) enum AllowedNamespaces {
     Invalid,
 }
 
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct LabelSelector {
-    match_labels: Map<String, Value>,
-    match_expressions: Vec<LabelRequirement>,
-}
-
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-struct LabelRequirement {
-    key: String,
-    operator: String,
-    values: Vec<Value>,
-}
-
 /// Emits each reference that a ReferenceGrant allows, so that a referrer depends only on its own.
 pub(crate) fn publish_grant(translation: &mut Translation, grant: ApiObject<GrantSpec>) -> Result<()> {
     let namespace = &grant.metadata()?.namespace;
@@ -104,7 +87,9 @@ pub(crate) fn admits(translation: &mut Translation, allowed: &AllowedNamespaces,
         AllowedNamespaces::All => true,
         AllowedNamespaces::Same => own == namespace,
         // The lookup fails only after the unit has failed.
-        AllowedNamespaces::Selector { selector } => selector.selects(translation, namespace).unwrap_or(false),
+        AllowedNamespaces::Selector { selector } => translation
+            .object_field(Resource::Namespaces, &[namespace], &["metadata", "labels"])
+            .is_ok_and(|labels| selector.matches(&namespace_labels(namespace, labels.unwrap_or_default()))),
         AllowedNamespaces::None | AllowedNamespaces::Invalid => false,
     }
 }
@@ -167,47 +152,9 @@ impl Referrer<'_> {
     }
 }
 
-// === impl LabelSelector ===
-
-impl LabelSelector {
-    fn selects(&self, translation: &mut Translation, namespace: &str) -> Result<bool> {
-        let mut labels = match translation.object_field(Resource::Namespaces, &[namespace], &["metadata", "labels"])? {
-            Some(Value::Object(labels)) => labels,
-            _ => Map::new(),
-        };
-        labels.insert(NAMESPACE_NAME_LABEL.to_owned(), namespace.into());
-
-        let has_labels = self
-            .match_labels
-            .iter()
-            .all(|(key, value)| labels.get(key) == Some(value));
-        Ok(has_labels
-            && self
-                .match_expressions
-                .iter()
-                .all(|requirement| requirement.holds(&labels)))
-    }
-}
-
-// === impl LabelRequirement ===
-
-impl LabelRequirement {
-    fn holds(&self, labels: &Map<String, Value>) -> bool {
-        let label = labels.get(&self.key);
-        let is_listed = label.is_some_and(|label| self.values.contains(label));
-        match self.operator.as_str() {
-            "In" => is_listed,
-            "NotIn" => !is_listed,
-            "Exists" => label.is_some(),
-            "DoesNotExist" => label.is_none(),
-            _ => false,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
     use crate::translation::testing::{Translated, record, translate};

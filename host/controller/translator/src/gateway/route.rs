@@ -38,6 +38,7 @@ use crate::gateway::{
     rule::{self, ListenerPort, RouteKind, TranslatedRule},
     sharing::moving::SharedRule,
 };
+use crate::platform::Selection;
 
 /// One entry for each route that is attached to a listener, by the listener's ID.
 pub(super) const ATTACHED_ROUTES: Collection<(String,), bool> = Collection::new("gateway-attached-routes");
@@ -89,6 +90,7 @@ struct Route<'a> {
     settings: &'a GatewaySettings,
     /// The RoutePolicies that target the route.
     policies: Vec<Attached>,
+    platform: Selection,
     inheritance: IngressInheritance,
     /// Whether it is attached to an HTTPS listener with a host name.
     has_certificate: bool,
@@ -123,7 +125,7 @@ struct UsedReferences {
 
 pub(crate) fn translate(translation: &mut Translation, input: &RouteInput) -> Result<Vec<RuleRoutes>> {
     let mut route = Route::new(input)?;
-    route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
+    route.read_policies(translation)?;
     route.inheritance = IngressInheritance::read(translation, route.metadata)?;
 
     let (mut parents, attachments) = route.attach(translation)?;
@@ -211,9 +213,22 @@ impl<'a> Route<'a> {
             hostnames: Vec::new(),
             settings: &input.settings,
             policies: Vec::new(),
+            platform: Selection::default(),
             inheritance: IngressInheritance::default(),
             has_certificate: false,
         })
+    }
+
+    fn read_policies(&mut self, translation: &mut Translation) -> Result<()> {
+        let Metadata {
+            namespace,
+            name,
+            labels,
+            ..
+        } = self.metadata;
+        self.policies = attached(translation, namespace, self.kind, name)?;
+        self.platform = Selection::read(translation, namespace, labels)?;
+        Ok(())
     }
 
     fn scope(

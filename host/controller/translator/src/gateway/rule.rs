@@ -12,7 +12,7 @@ mod settings;
 use std::collections::BTreeSet;
 
 use crate::translation::{Reason, Result, Translation, policies::Effect};
-use route_model::{AccessControl, CLOSED_BACKEND, Filters, Match, Target};
+use route_model::{AccessControl, CLOSED_BACKEND, Filters, Match, Policy, REJECTING_BACKEND, Target};
 use serde_json::{Map, Value};
 
 pub(crate) use self::filters::ListenerPort;
@@ -148,7 +148,7 @@ impl RouteKind {
         match self {
             Self::Http => "haptic-invalid",
             Self::Grpc => "haptic-unavailable",
-            Self::Stream => "none",
+            Self::Stream => REJECTING_BACKEND,
         }
     }
 }
@@ -183,7 +183,13 @@ impl RuleTranslator<'_, '_, '_> {
         if self.is_closed && kind != RouteKind::Stream {
             return Ok(vec![vec![Target::new(CLOSED_BACKEND)]]);
         }
-        if self.is_closed || self.output.error.is_some() || self.output.blocked.is_some() {
+        if self.is_closed {
+            return Ok(vec![vec![Target {
+                policy: Policy::deny_all(),
+                ..Target::new(REJECTING_BACKEND)
+            }]]);
+        }
+        if self.output.error.is_some() || self.output.blocked.is_some() {
             let guard = self.output.is_restricted && kind != RouteKind::Stream;
             return Ok(vec![vec![Target {
                 guard,

@@ -1,6 +1,6 @@
 //! The part of a policy that controls access.
 
-use crate::translation::pair;
+use crate::translation::{distinct, pair};
 use route_model::{ApiKey, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
 
 use crate::{
@@ -65,6 +65,15 @@ fn certificate(options: &Options) -> Option<ClientCertificate> {
     })
 }
 
+/// Makes the authentication speak the HTTP protocol of Envoy's `ext_authz`. Its service gets only the listed headers.
+pub(crate) fn with_envoy_protocol(mut auth: ExternalAuth, sent_headers: &[String]) -> ExternalAuth {
+    let sent = sent_headers.iter().map(|name| name.to_ascii_lowercase());
+    auth.only = Some(distinct(sent.chain(["authorization".to_owned()]).collect()));
+    auth.relay = true;
+    "$http_host".clone_into(&mut auth.destination.host);
+    auth
+}
+
 fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
     let parameter = options.auth_signin_parameter.as_deref().unwrap_or("rd");
     let with_return_url = |url: &String| {
@@ -98,6 +107,10 @@ fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
         exempt: options.auth_exempt_path.clone(),
         only: None,
     };
+
+    if options.auth_protocol.as_deref() == Some("envoy") {
+        auth = with_envoy_protocol(auth, options.auth_sent_headers.as_deref().unwrap_or_default());
+    }
 
     let lifetimes = options.auth_cache_duration.as_deref().unwrap_or("200 202 401 5m");
     if let (Some(key), Some(lifetimes)) = (&options.auth_cache_key, annotations::lifetimes(lifetimes)) {

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     closing::{ClosedRequests, close_route},
     options::OptionMap,
+    platform::Selection,
     policies::ingress::has_policies,
     translation::{
         Result, Translation,
@@ -42,10 +43,12 @@ pub(crate) fn close(translation: &mut Translation) -> Result<()> {
     })?;
 
     let annotations: OptionMap = translation.item_field(&ANNOTATIONS)?.unwrap_or_default();
+    let labels = translation.item_field(&["metadata", "labels"])?.unwrap_or_default();
     let defaults = DEFAULT_ANNOTATIONS.get(translation)?;
     if is_guarded.is_none()
         && !has_policies(translation, &namespace, &name, &annotations)
         && !has_restriction(&annotations, &defaults)
+        && Selection::read(translation, &namespace, &labels)?.is_empty()
     {
         return Ok(());
     }

@@ -2,6 +2,7 @@
 
 mod admission;
 pub(crate) mod outline;
+mod passthrough;
 mod routes;
 mod tls;
 

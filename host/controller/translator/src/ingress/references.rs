@@ -15,12 +15,12 @@ use super::{
     url::{self, NameKind},
 };
 use crate::{
-    annotations::defaults::DEFAULT_OPTIONS,
     checks::{self, DeclaredCheck},
     dependencies::{Dependency, Purpose},
     destinations,
     isolation::Isolation,
     options::{CertificateMode, OptionMap, Options, UserFormat, is_on},
+    platform,
     secrets::{Authority, DataObject, Revocations},
     services::{Endpoint, EndpointSlice, ServicePort, ServiceSpec},
     translation::{
@@ -107,8 +107,8 @@ impl References<'_> {
     ) -> Result<ResolvedReferences> {
         let mut resolved = self.resolve_access(translation, options, hosts)?;
         if let Some(auth) = resolved.auth.as_ref().filter(|_| is_on(options.like_nginx)) {
-            let defaults = DEFAULT_OPTIONS.first_shared(translation, ())?;
-            let is_operators = defaults.is_some_and(|defaults| defaults.auth_url == options.auth_url);
+            let url = options.auth_url.as_deref().unwrap_or_default();
+            let is_operators = platform::has_value(translation, self.namespace, "auth-url", url)?;
             url::mark_auth_endpoint(translation, if is_operators { "" } else { self.namespace }, auth, hosts);
         }
         if let Some(service) = &options.error_service {
@@ -466,8 +466,7 @@ impl References<'_> {
     ) -> Result<Option<LocatedUrl>> {
         // Any other Service of such a URL has been reported as missing.
         let service = url.service.clone().filter(|_| url.name_kind == NameKind::PodOfService);
-        let defaults = DEFAULT_OPTIONS.first_shared(translation, ())?;
-        let is_default = defaults.is_some_and(|defaults| defaults.get(option) == value);
+        let is_default = platform::has_value(translation, self.namespace, option, value)?;
         let is_operators = is_default || translation.own_namespace()? == self.namespace;
         if is_operators && Isolation::read(translation)? != Isolation::Off {
             let destination = trust.remote(translation, option, url, UrlAuthor::Operator);
@@ -530,7 +529,7 @@ impl References<'_> {
         let shared = setting.get(translation)?;
         let is_shared = shared.contains("*") || shared.contains(reference) || shared.contains(&format!("{owner}/*"));
         let is_open = resource == Resource::Services && EXTERNAL_NAMES.get(translation)?.cross_namespace;
-        if is_shared || is_open || crate::annotations::defaults::has_value(translation, option, value)? {
+        if is_shared || is_open || platform::has_value(translation, self.namespace, option, value)? {
             return Ok(true);
         }
 

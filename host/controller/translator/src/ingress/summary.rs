@@ -15,27 +15,20 @@ use crate::{
     address_lists::config_maps,
     alternatives::satisfy,
     annotations::{
-        self, AnnotationSettings, Origin, defaults::DEFAULT_OPTIONS, plain::PlainOptions, unenforced::Protection,
-        unhandled, vocabularies,
+        self, AnnotationSettings, Origin, plain::PlainOptions, unenforced::Protection, unhandled, vocabularies,
     },
-    is_default,
-    options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
+    connections, is_default,
+    listed::{self, OptionSource},
+    options::{OptionMap, Options, ProxyProtocol, is_on},
+    platform::{self, Selection},
     policies::ingress::{AppliedPolicies, Reporting, has_policies},
 };
 
 /// The summary of each Ingress, by namespace and name.
 pub(crate) const SUMMARIES: Collection<(String, String), IngressSummary> = Collection::new("ingress-options");
 
-/// The options that take part in access control without restricting it themselves, and need to read the request.
-const HTTP_CONTROLS: [&str; 5] = [
-    "client-address-header",
-    "client-certificate",
-    "default-auth",
-    "backend-snippet",
-    "backend-directives",
-];
-/// The address lists of TLS passthrough are ACLs, which each connection tries one by one.
-const MAX_PASSTHROUGH_NETWORKS: usize = 4096;
+/// The options besides those of [`connections`] that have an effect with TLS passthrough, or that describe it.
+const PASSTHROUGH_OPTIONS: [&str; 3] = ["tls-passthrough", "https-redirect", "backend-protocol"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -47,6 +40,10 @@ pub(crate) struct SummaryInput {
     claimed: Vec<String>,
     /// The options of the setting `default_annotations`.
     defaults: Options,
+    #[serde(default)]
+    platform: Selection,
+    #[serde(default)]
+    policy_sources: Vec<OptionSource>,
     settings: AnnotationSettings,
     /// Whether this is an earlier version that `KeepLast` renders again. It publishes nothing.
     #[serde(default)]
@@ -56,6 +53,7 @@ pub(crate) struct SummaryInput {
 /// The result of reading the annotations of an Ingress.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct IngressSummary {
     /// The digest of the annotations that it was read from.
     #[serde(skip)]
@@ -78,7 +76,7 @@ pub(crate) struct IngressSummary {
     pub(super) guarded: bool,
     /// The policies that the Ingress names. The second stage adds them.
     #[serde(skip_serializing)]
-    pub(super) policies: Vec<String>,
+    pub(crate) policies: Vec<String>,
     /// The keys that must not be reported as unknown.
     pub(super) handled: Vec<String>,
     /// The options that a canary's main Ingress must have too.
@@ -88,9 +86,17 @@ pub(crate) struct IngressSummary {
     pub(super) services: BTreeMap<String, ServiceSummary>,
     /// The keywords of the servers, if an option selects TLS passthrough.
     pub(super) passthrough: Option<OptionMap>,
-    /// The address lists that the connections of TLS passthrough must pass.
+    /// The address lists and the limit that the connections of TLS passthrough must pass.
     #[serde(skip_serializing_if = "Options::is_empty")]
-    pub(super) passthrough_lists: Options,
+    pub(super) passthrough_access: Options,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) platform: Selection,
+    /// Whether it keeps a check of the platform's defaults.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) has_platform_checks: bool,
+    /// Where its options come from, if that is requested. Later sources win.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) sources: Vec<OptionSource>,
     /// The paths of the annotations that set the options with references, by option.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) fields: BTreeMap<String, String>,
@@ -143,9 +149,11 @@ pub(super) fn for_version(
     let Some(published) = SUMMARIES.first(translation, (&metadata.namespace, &metadata.name))? else {
         return Ok(None);
     };
-    if published
+    let has_same_annotations = published
         .source
-        .is_none_or(|source| source == digest(&policies.annotations))
+        .is_none_or(|source| source == digest(&policies.annotations));
+    if has_same_annotations
+        && published.platform == Selection::read(translation, &metadata.namespace, &metadata.labels)?
     {
         return Ok(Some(published));
     }
@@ -183,6 +191,8 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
     let mut reader = annotations::AnnotationInput::new(own, tables, &metadata.namespace, settings);
     reader.spec = input.spec.unwrap_or_default();
     reader.defaults = input.defaults;
+    reader.platform_defaults = input.platform.default_options(translation)?;
+    reader.enforced = input.platform.enforced_options(translation)?;
     let services = service_annotations(translation, &reader)?;
 
     let annotations::OptionSummary {
@@ -191,6 +201,7 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
         plain,
         failure,
         protected,
+        has_platform_checks,
         closed,
         handled,
         protection,
@@ -206,8 +217,16 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
         handled,
         protection,
         fields,
+        has_platform_checks,
+        platform: input.platform,
         ..IngressSummary::default()
     };
+    if let Some(problem) = &summary.platform.problem {
+        summary.closed = true;
+        let message = format!("routes are closed with 403: {problem}");
+        translation.warn(&Finding::warning(Reason::RouteClosed, message, ""));
+    }
+    summary.list_sources(translation, &reader.defaults, input.policy_sources)?;
 
     if let Some(options) = summary
         .options
@@ -233,7 +252,7 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
         summary.protected = true;
         summary.options.get_or_insert_with(|| summary.own.clone());
     }
-    summary.read_passthrough(translation, &reader.settings);
+    summary.read_passthrough(translation, &reader);
 
     let default_annotations = DEFAULT_ANNOTATIONS.get(translation)?;
     summary.guarded = summary.protected || summary.closed || guards::has_restriction(&all, &default_annotations);
@@ -282,7 +301,9 @@ impl SummaryInput {
             spec: Some(spec.clone()),
             claimed: translation.claimed_annotations()?,
             annotations,
-            defaults: DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default(),
+            defaults: platform::default_annotations(translation)?,
+            platform: Selection::read(translation, &metadata.namespace, &metadata.labels)?,
+            policy_sources: policies.sources.clone(),
             settings: AnnotationSettings::read(translation)?,
             is_kept: false,
         })
@@ -313,17 +334,19 @@ impl IngressSummary {
         }
     }
 
-    /// Returns whether the Ingress may restrict access beyond `default_annotations`, which routes get too.
+    /// Returns whether the Ingress may restrict access beyond what the operator gives the routes of its namespace too.
     pub(crate) fn has_own_restriction(
         &self,
         translation: &mut Translation,
         metadata: &Metadata,
         annotations: &OptionMap,
     ) -> Result<bool> {
-        if !self.guarded || self.closed || DEFAULT_ANNOTATIONS.get(translation)?.is_empty() {
+        let has_outer = !DEFAULT_ANNOTATIONS.get(translation)?.is_empty() || !self.platform.enforced.is_empty();
+        if !self.guarded || self.closed || !has_outer {
             return Ok(self.guarded);
         }
         if self.services.values().any(|service| service.restricts)
+            || self.platform.default_options(translation)?.restricts_access()
             || has_policies(translation, &metadata.namespace, &metadata.name, annotations)
         {
             return Ok(true);
@@ -343,6 +366,34 @@ impl IngressSummary {
 
     pub(super) fn has(&self, flag: fn(&Options) -> Option<bool>) -> bool {
         is_on(self.options.as_ref().and_then(flag))
+    }
+
+    fn list_sources(
+        &mut self,
+        translation: &mut Translation,
+        default_annotations: &Options,
+        policies: Vec<OptionSource>,
+    ) -> Result<()> {
+        let label = platform::label(platform::UNSELECTIVE);
+        let Some(first) = listed::source(translation, &label, default_annotations)? else {
+            return Ok(());
+        };
+
+        self.sources.push(first);
+        for name in &self.platform.defaults {
+            let options = platform::OPTIONS.first(translation, (name,))?.unwrap_or_default();
+            self.sources
+                .extend(listed::source(translation, &platform::label(name), &options)?);
+        }
+        self.sources
+            .extend(listed::source(translation, "an annotation of the Ingress", &self.own)?);
+        self.sources.extend(policies);
+        for (name, options) in self.platform.enforced_options(translation)?.iter().rev() {
+            let inherited = options.only(|name| crate::options::option_role(name).is_none());
+            self.sources
+                .extend(listed::source(translation, &platform::label(name), &inherited)?);
+        }
+        Ok(())
     }
 
     fn read_services(
@@ -407,44 +458,17 @@ impl IngressSummary {
         Ok(())
     }
 
-    fn read_passthrough(&mut self, translation: &mut Translation, settings: &AnnotationSettings) {
+    fn read_passthrough(&mut self, translation: &mut Translation, input: &annotations::AnnotationInput) {
         if self.closed || !self.has(|options| options.tls_passthrough) {
             return;
         }
-        let mut restrictions = self.options.clone().unwrap_or_default();
-        restrictions.retain(|name| restricts_access(name) || HTTP_CONTROLS.contains(&name));
-        let has_only_lists = self.has(|options| options.passthrough_address_lists)
-            && settings.tls_passthrough
-            && self.services.values().all(|service| !service.restricts)
-            && restrictions.names().iter().all(|name| name.ends_with("-list"));
-        let lists = [&restrictions.allow_list, &restrictions.deny_list];
-        if has_only_lists
-            && lists
-                .into_iter()
-                .flatten()
-                .any(|list| list.len() > MAX_PASSTHROUGH_NETWORKS)
-        {
+        if let Some(finding) = self.find_passthrough_problem(input) {
             self.closed = true;
-            let message = format!("with TLS passthrough, an address list can have {MAX_PASSTHROUGH_NETWORKS} networks");
-            return translation.warn(&Finding::error(
-                Reason::LimitExceeded,
-                message,
-                "merge or remove some networks",
-            ));
+            return translation.warn(&finding);
         }
-        let is_unenforced = self.protected && !has_only_lists;
-        if is_unenforced || !settings.tls_passthrough {
-            self.closed = true;
-            return translation.warn(&if is_unenforced {
-                Finding::invalid("TLS passthrough cannot enforce access control", "remove one of the two")
-            } else {
-                Finding::invalid(
-                    "TLS passthrough is not enabled",
-                    "load the library ssl and set extraContext.tls_passthrough",
-                )
-            });
-        }
-        let keyword = match self.options.take().and_then(|options| options.proxy_protocol) {
+
+        let options = self.options.take().unwrap_or_default();
+        let keyword = match options.proxy_protocol {
             None | Some(ProxyProtocol::Off) => None,
             Some(ProxyProtocol::V1) => Some("send_proxy"),
             Some(_) => Some("send_proxy_v2"),
@@ -455,16 +479,10 @@ impl IngressSummary {
                 .map(|keyword| (keyword.to_owned(), true.into()))
                 .collect(),
         );
-        self.passthrough_lists = if has_only_lists {
-            restrictions
-        } else {
-            Options::default()
-        };
+        self.passthrough_access = options.only(connections::has_effect);
+
         let mut ignored = self.own.names();
-        let lists = self.passthrough_lists.names();
-        ignored.retain(|name| {
-            !["tls-passthrough", "proxy-protocol", "https-redirect"].contains(&name.as_str()) && !lists.contains(name)
-        });
+        ignored.retain(|name| !PASSTHROUGH_OPTIONS.contains(&name.as_str()) && !connections::has_effect(name));
         if !ignored.is_empty() {
             let message = format!(
                 "these options have no effect with TLS passthrough: {}",
@@ -475,5 +493,27 @@ impl IngressSummary {
                     .with_detail(Detail::UnusedWithPassthrough),
             );
         }
+    }
+
+    fn find_passthrough_problem(&self, input: &annotations::AnnotationInput) -> Option<Finding> {
+        let options = self.options.as_ref()?;
+        let has_lists = options.only(connections::has_effect).restricts_access();
+        let has_rules = options.backend_snippet.is_some() || options.backend_directives.is_some();
+        let outer = input.enforced.iter().map(|(_, outer)| outer);
+
+        let is_unenforced = outer
+            .chain([options])
+            .any(|options| connections::find_unenforceable(options).is_some())
+            || self.has_platform_checks
+            || self.services.values().any(|service| service.restricts)
+            || (has_lists && options.client_address_header.is_some())
+            || (self.protected && has_rules);
+        if is_unenforced {
+            let message = "TLS passthrough cannot enforce access control other than address lists";
+            return Some(Finding::invalid(message, "remove one of the two"));
+        }
+
+        let hint = "load the library ssl and set extraContext.tls_passthrough";
+        (!input.settings.tls_passthrough).then(|| Finding::invalid("TLS passthrough is not enabled", hint))
     }
 }

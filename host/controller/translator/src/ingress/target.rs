@@ -2,13 +2,14 @@
 
 use crate::translation::{Finding, non_empty, pair};
 use route_model::{
-    Affinity, Block, Canary, Destination, ErrorPages, Filters, FixedResponse, Limits, Lookup, Match, Policy,
-    Replacements, Target, text,
+    Affinity, Block, Canary, Destination, ErrorPages, Filters, Limits, Lookup, Match, Policy, Replacements, Target,
+    text,
 };
 
 use super::{ServiceRef, access, headers, references::ResolvedReferences, variables::PolicyTexts};
 use crate::{
     checks::{self, CheckStage},
+    fixed_responses,
     options::{BackendProtocol, HttpsRedirect, Options, Rate, is_on, positive},
 };
 
@@ -60,7 +61,7 @@ pub(crate) struct TargetSettings {
 }
 
 /// Returns whether a path is that of one ACME challenge, whose token has at least 128 bits.
-pub(super) fn is_challenge(path: &str) -> bool {
+pub(crate) fn is_challenge(path: &str) -> bool {
     let token = path
         .strip_prefix(CHALLENGE_PATH)
         .and_then(|rest| rest.strip_prefix('/'));
@@ -146,6 +147,17 @@ pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Fin
     Ok((target, findings))
 }
 
+impl TargetSettings {
+    /// Returns the settings that add nothing to the options.
+    pub(crate) fn neutral() -> Self {
+        Self {
+            https_redirect: false,
+            public_https_port: 443,
+            hsts: String::new(),
+        }
+    }
+}
+
 impl TargetInput<'_> {
     fn filters(&self) -> Filters {
         let Self { options, settings, .. } = *self;
@@ -199,7 +211,7 @@ impl TargetInput<'_> {
             limits: limits(options),
             replace_path: options.replace_path.clone().unwrap_or_default(),
             preserve_path: is_on(options.preserve_path),
-            fixed_response: fixed_response(options),
+            fixed_response: fixed_responses::from_options(options),
             replace: replacements(options),
             mirror: self
                 .references
@@ -273,16 +285,6 @@ fn nginx_exceptions(options: &Options) -> Vec<String> {
         .filter(|(_, applies)| *applies)
         .map(|(name, _)| name.to_owned())
         .collect()
-}
-
-fn fixed_response(options: &Options) -> Option<FixedResponse> {
-    let body = options.fixed_response_body.clone();
-    let status = options.fixed_response_status.or(body.as_ref().map(|_| 200))?;
-    Some(FixedResponse {
-        status,
-        body: body.unwrap_or_default(),
-        content_type: options.fixed_response_content_type.clone(),
-    })
 }
 
 fn cors(options: &Options) -> Filters {

@@ -7,7 +7,7 @@ use route_model::{Destination, regex, text};
 pub(crate) struct Url {
     pub(super) scheme: String,
     /// The destination through DNS.
-    pub(super) remote: Destination,
+    pub(crate) remote: Destination,
     /// The Service that the name may belong to, as `NAMESPACE/NAME`.
     pub(crate) service: Option<String>,
     pub(crate) name_kind: NameKind,

@@ -35,7 +35,7 @@ pub(super) fn remove_overridden(options: &mut Options, rule: &Filters) {
 
 /// Merges the filters of a rule and of its policies. The rule's win, but header edits are concatenated, with those of
 /// the policies last.
-pub(super) fn combine(rule: &Filters, policies: &Filters) -> Result<Filters, String> {
+pub(crate) fn combine(rule: &Filters, policies: &Filters) -> Result<Filters, String> {
     let fields = [policies, rule].map(|filters| json!(filters).as_object().cloned().unwrap_or_default());
     let mut all: Filters = parse(&Value::Object(fields.into_iter().flatten().collect()))?;
     let names = |lists: [&Option<HeaderNames>; 2]| {
@@ -68,6 +68,16 @@ pub(crate) fn normalized(name: &str) -> String {
 }
 
 impl ReservedHeaders {
+    /// Returns the headers that the options of outer objects reserve, apart from those of their checks.
+    pub(crate) fn from_outer<'a>(all: impl IntoIterator<Item = &'a Options>) -> Self {
+        let mut reserved = Self::default();
+        for options in all {
+            reserved.add(options);
+            reserved.add_for_inner(options);
+        }
+        reserved
+    }
+
     /// Adds the headers that the options edit, or that carry the identity which they verify.
     pub(super) fn add(&mut self, options: &Options) {
         let sides = [
@@ -171,7 +181,7 @@ impl ReservedHeaders {
     }
 
     /// Does the same as [`Self::remove_from_options`] for a rule's filters.
-    pub(super) fn remove_from_filters(&self, filters: &mut Filters) -> Vec<String> {
+    pub(crate) fn remove_from_filters(&self, filters: &mut Filters) -> Vec<String> {
         let Filters {
             request_add,
             request_remove,

@@ -16,6 +16,7 @@ use crate::{
     alternatives::satisfy::{self, AccessContribution},
     annotations::fields::{self, PREFIX, option_path},
     checks::{CheckFamily, DeclaredCheck},
+    listed::OptionSource,
     options::{OptionMap, Options, is_cumulative},
 };
 
@@ -34,6 +35,8 @@ pub(crate) struct AppliedPolicies {
     pub(crate) exist: bool,
     pub(crate) is_closed: bool,
     pub(crate) named: Vec<String>,
+    #[serde(skip)]
+    pub(crate) sources: Vec<OptionSource>,
 }
 
 impl AppliedPolicies {
@@ -59,7 +62,7 @@ impl AppliedPolicies {
             annotations,
             exist: true,
             is_closed: true,
-            named: Vec::new(),
+            ..Self::default()
         }))
     }
 }
@@ -118,6 +121,7 @@ fn apply(
         mut parsed,
         invalid,
         mut contributions,
+        sources,
         ..
     } = MergedPolicies::from_level(translation, &level)?;
     if reports && !contributions.is_empty() {
@@ -185,6 +189,7 @@ fn apply(
         exist: true,
         is_closed: invalid.is_some(),
         named,
+        sources,
     })
 }
 
@@ -244,6 +249,6 @@ fn read_level(translation: &mut Translation, namespace: String, name: &str, name
     Ok(Level {
         namespace,
         scopes,
-        misplaced: Vec::new(),
+        ..Level::default()
     })
 }

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use route_options::{OptionName, OptionScope};
 
-use super::outer::default_options;
 use crate::{
     annotations::{self, Table},
     options::{HttpsRedirect, Options},
@@ -46,7 +45,7 @@ fn read(translation: &mut Translation, table: &Table) -> Result<Options> {
     }
     let port = PUBLIC_HTTPS_PORT.value(translation)?;
     options.https_redirect_port = port.filter(|port| *port != 443);
-    options.overlay(default_options(translation)?);
+    options.overlay(crate::platform::default_annotations(translation)?);
     options.retain(|name| OptionName::find(name).is_some_and(|option| option.scope() == OptionScope::Inherited));
     Ok(options)
 }

@@ -4,27 +4,34 @@ use crate::translation::{
     Result, Translation,
     policies::{Attached, Level, MAX_POLICIES},
 };
-use route_options::{Inheritance, OptionName};
+use route_options::{Inheritance, OptionGroup, OptionName};
 
 use super::ParsedPolicy;
 use crate::{
     alternatives::satisfy::AccessContribution,
     annotations::fields::{annotation_key, concatenate, option_path},
     checks::CheckFamily,
+    listed::{self, OptionSource},
     options::{Options, Role, is_cumulative, option_role, positive, restricts},
+    platform,
 };
 
 /// The result of merging all policies of one object.
 #[derive(Default)]
-pub(super) struct MergedPolicies {
-    pub(super) parsed: ParsedPolicy,
+pub(crate) struct MergedPolicies {
+    pub(crate) parsed: ParsedPolicy,
     /// Why the routes are closed, if a policy has an invalid restriction.
-    pub(super) invalid: Option<String>,
+    pub(crate) invalid: Option<String>,
     /// The same for a restriction whose reference has no result.
-    pub(super) unresolved: Option<String>,
+    pub(crate) unresolved: Option<String>,
     /// The access control of each policy. Later ones win.
     pub(super) contributions: Vec<AccessContribution>,
+    /// The options of each policy in the same order, if their origins are requested.
+    pub(crate) sources: Vec<OptionSource>,
 }
+
+/// An enforced policy that sets one option with such a start decides on all of them.
+const ENFORCED_TOGETHER: [&str; 3] = ["cors", "fixed-response-", "mirror-"];
 
 // === impl ParsedPolicy ===
 
@@ -47,11 +54,12 @@ impl ParsedPolicy {
 // === impl MergedPolicies ===
 
 impl MergedPolicies {
-    pub(super) fn from_level(translation: &mut Translation, level: &Level) -> Result<Self> {
+    pub(crate) fn from_level(translation: &mut Translation, level: &Level) -> Result<Self> {
         let Level {
             namespace,
             scopes,
             misplaced,
+            ..
         } = level;
         let mut merged = Self::default();
         if scopes.iter().any(|names| names.len() > MAX_POLICIES) || misplaced.len() > MAX_POLICIES {
@@ -73,20 +81,51 @@ impl MergedPolicies {
         }
         for name in scopes.iter().flat_map(|names| names.iter().rev()) {
             let parsed = ParsedPolicy::find(translation, namespace, name)?;
-            let problem = |cause: &str| format!("RoutePolicy {namespace}/{name} {cause}; see its status");
+            let (label, details) = if namespace == platform::NAMESPACE {
+                (platform::label(name), "the configuration's findings")
+            } else {
+                (format!("RoutePolicy {namespace}/{name}"), "its status")
+            };
+            let problem = |cause: &str| format!("{label} {cause}; see {details}");
             merged.invalid = parsed.is_closed.then(|| problem("is invalid")).or(merged.invalid);
             merged.unresolved = parsed
                 .resolved
                 .is_closed
                 .then(|| problem("has an unusable reference"))
                 .or(merged.unresolved);
-            merged.contributions.push(AccessContribution::new(
-                format!("RoutePolicy {namespace}/{name}"),
-                &parsed.options,
-            ));
+            merged
+                .sources
+                .extend(listed::source(translation, &label, &parsed.options)?);
+            merged
+                .contributions
+                .push(AccessContribution::new(label, &parsed.options));
             merged.overlay_policy(parsed);
         }
         Ok(merged)
+    }
+
+    /// Returns the defaults that a route keeps beside its `own` options. One that it replaces cannot close it.
+    pub(crate) fn from_defaults(translation: &mut Translation, level: &Level, own: &Options) -> Result<Self> {
+        let mut merged = Self::from_level(translation, level)?;
+        let mut kept = std::mem::take(&mut merged.parsed);
+        remove_replaced(&mut kept.options, own);
+
+        let families = CheckFamily::from_options(&kept.options);
+        kept.resolved
+            .checks
+            .retain(|check| families.contains(&check.stage.family()));
+        merged.unresolved.take_if(|_| !kept.restricts());
+        merged.overlay_policy(kept);
+        Ok(merged)
+    }
+
+    /// Adds the policies of a narrower scope.
+    pub(super) fn overlay(&mut self, later: Self) {
+        self.invalid = later.invalid.or(self.invalid.take());
+        self.unresolved = later.unresolved.or(self.unresolved.take());
+        self.contributions.extend(later.contributions);
+        self.sources.extend(later.sources);
+        self.overlay_policy(later.parsed);
     }
 
     /// Adds a policy that wins over the earlier ones.
@@ -120,7 +159,41 @@ impl MergedPolicies {
         take_references(own, &mut later);
         own.annotations.extend(later.annotations);
         own.options.overlay(later.options);
+        // An enforced policy is alone at its level.
+        own.enforced = later.enforced;
     }
+}
+
+/// Merges the options of policies without their references. Later ones win.
+pub(crate) fn merge_options(all: Vec<Options>) -> Options {
+    let mut merged = MergedPolicies::default();
+    for options in all {
+        merged.overlay_policy(ParsedPolicy {
+            options,
+            ..ParsedPolicy::default()
+        });
+    }
+    merged.parsed.options
+}
+
+/// Removes the platform's defaults that a route replaces with its own options.
+pub(crate) fn remove_replaced(defaults: &mut Options, own: &Options) {
+    let own_names = own.names();
+    let own_checks = CheckFamily::from_options(own);
+    let is_login = |name: &str| {
+        OptionGroup::ExternalAuth.contains(name)
+            || CheckFamily::includes(&[CheckFamily::Login], name)
+            || name.starts_with("basic-auth-")
+            || name.starts_with("api-key-")
+    };
+
+    defaults.retain(|name| {
+        let is_replaced = own_names.iter().any(|own| own == name)
+            || CheckFamily::includes(&own_checks, name)
+            || (own.auth_url.is_some() && OptionGroup::ExternalAuth.contains(name))
+            || (own.default_auth == Some(false) && is_login(name));
+        !is_replaced
+    });
 }
 
 /// Returns why the routes are closed, if one of these policies would replace the protection of another. They have the
@@ -176,13 +249,17 @@ fn lost_options(options: &Options, winner: &Options) -> Vec<String> {
 
 /// Applies the options of a parent's policies, except its access control. Returns the names of the options of `inner`
 /// that the parent has overridden.
-pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<String> {
+pub(crate) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<String> {
     let mut defaults = outer.clone();
     defaults.options.retain(|name| option_role(name).is_none());
     let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
     let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
 
+    let is_enforced = outer.enforced.is_some();
     let mut lost = Vec::new();
+    if is_enforced {
+        lost = remove_companions(&mut inner.options, &defaults.options);
+    }
     for option in inner
         .options
         .conflicts(&defaults.options)
@@ -191,7 +268,9 @@ pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<Str
     {
         if option.inheritance() == Inheritance::Appended {
             inner.options.append(option.as_str(), &defaults.options);
-        } else if outer_wins(option, &inner.options, &defaults.options) {
+        } else if outer_wins(option, &inner.options, &defaults.options)
+            || (is_enforced && option.inheritance() == Inheritance::Replaceable)
+        {
             inner.options.retain(|name| name != option.as_str());
             lost.push(option.as_str().to_owned());
         }
@@ -205,6 +284,19 @@ pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<Str
     inner.resolved = defaults.resolved;
     let own = std::mem::replace(&mut inner.options, defaults.options);
     inner.options.overlay(own);
+    lost
+}
+
+/// Removes the options that would change the meaning of enforced ones, and returns their names.
+fn remove_companions(inner: &mut Options, enforced: &Options) -> Vec<String> {
+    let decided = enforced.names();
+    let mut lost = inner.differences(enforced);
+    lost.retain(|name| {
+        let group = ENFORCED_TOGETHER.iter().find(|start| name.starts_with(*start));
+        group.is_some_and(|start| decided.iter().any(|name| name.starts_with(start)))
+    });
+
+    inner.retain(|name| !lost.iter().any(|lost| lost == name));
     lost
 }
 

@@ -1,11 +1,11 @@
 //! The filters and header edits that an enclosing object, such as a Gateway, applies at its own level.
 
-use crate::translation::{Result, Translation, pair};
-use route_model::{Filters, Header, Match, OuterPolicy};
+use crate::translation::{Result, pair};
+use route_model::{AccessControl, Filters, Header, Match, OuterPolicy, Policy};
 
-use super::ParsedPolicy;
+use super::{ParsedPolicy, merge};
 use crate::{
-    annotations::defaults::DEFAULT_OPTIONS,
+    checks,
     ingress::{
         access,
         references::ResolvedReferences,
@@ -14,12 +14,42 @@ use crate::{
     options::{HttpsRedirect, Options},
 };
 
-pub(crate) fn default_options(translation: &mut Translation) -> Result<Options> {
-    Ok(DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default())
+/// Returns the level of the last of these parents.
+pub(crate) fn build_level(
+    parents: &[ParsedPolicy],
+    reaches_backend: bool,
+    settings: &TargetSettings,
+) -> Result<OuterPolicy> {
+    let Some((parent, further)) = parents.split_last() else {
+        return Ok(OuterPolicy::default());
+    };
+    let options = &parent.options;
+    let policy = Policy {
+        limits: target::limits(options),
+        ..access::build_policy(options, parent.resolved.auth.as_ref())?
+    };
+    let mut level = OuterPolicy {
+        access: AccessControl::from(policy),
+        checks: checks::to_model_checks(&parent.resolved.checks),
+        request: request_edits(options, reaches_backend),
+        response: response_edits(options),
+        ..OuterPolicy::default()
+    };
+
+    let mut merged = parent.clone();
+    for outer in further.iter().rev() {
+        merge::inherit(&mut merged, outer);
+    }
+    level.filters = filters(&merged.options, is_early, settings)?;
+    if level.has_access_control() {
+        let cors = filters(&merged.options, |name| name.starts_with("cors"), settings)?;
+        set_cors(&mut level, &cors);
+    }
+    Ok(level)
 }
 
 /// Returns whether an option other than CORS applies before the access control of its object.
-pub(super) fn is_early(option: &str) -> bool {
+fn is_early(option: &str) -> bool {
     option.starts_with("https-redirect") || ["hsts", "max-body-size"].contains(&option)
 }
 
@@ -131,7 +161,7 @@ pub(super) fn late_filters(levels: &[OuterPolicy], route: &Filters) -> Vec<Strin
 
 /// Returns an object's edits of request headers. A constant `Host` is excluded, because it becomes a filter, which runs
 /// after all inner options.
-pub(super) fn request_edits(options: &Options, reaches_backend: bool) -> Vec<Header> {
+fn request_edits(options: &Options, reaches_backend: bool) -> Vec<Header> {
     let mut all = access::certificate_headers(options);
     // An inner object may pass the certificate itself.
     all.retain(|[_, value]| !value.is_empty());
@@ -144,7 +174,7 @@ pub(super) fn request_edits(options: &Options, reaches_backend: bool) -> Vec<Hea
     all
 }
 
-pub(super) fn response_edits(options: &Options) -> Vec<Header> {
+fn response_edits(options: &Options) -> Vec<Header> {
     edits(
         options.remove_response_headers.as_deref(),
         options.response_headers.as_deref(),

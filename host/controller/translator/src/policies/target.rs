@@ -6,15 +6,15 @@ use crate::translation::{
     settings::HSTS,
 };
 use route_model::{AccessControl, Block, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
-use route_options::{OptionGroup, OptionName, OptionScope};
+use route_options::{Inheritance, OptionGroup, OptionName, OptionScope};
 use serde_json::json;
 
 use super::{
-    ParsedPolicy,
+    ParsedPolicy, enforced,
     filters::{self, ReservedHeaders},
     ingress_defaults,
     merge::{self, MergedPolicies},
-    outer,
+    outer, streams,
 };
 use crate::{
     alternatives::satisfy,
@@ -30,6 +30,7 @@ use crate::{
     },
     listed,
     options::{CertificateMode, Options, is_on},
+    platform::{self, enclosure},
 };
 
 /// The options of a rule, and the access control around them.
@@ -60,16 +61,11 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     };
     let has_defaults = request.has_default_checks || !request.defaults[0].is_empty();
     let default_options = if has_defaults {
-        outer::default_options(translation)?
+        platform::default_annotations(translation)?
     } else {
         Options::default()
     };
-    let levels = request
-        .outer
-        .iter()
-        .chain([&request.own])
-        .map(|level| MergedPolicies::from_level(translation, level));
-    let levels: Vec<MergedPolicies> = levels.collect::<Result<_>>()?;
+    let levels = read_levels(translation, &request)?;
     let default_checks = if request.has_default_checks {
         checks::read_default_checks(translation)?
     } else {
@@ -88,9 +84,12 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
             || own.invalid.is_some()
             || (options.has_fixed_denial() && request.matches.iter().any(is_blocked))
     });
-    let closed = levels
-        .iter()
-        .find_map(|level| find_problem(level, &request))
+    let closed = levels.iter().find_map(|level| find_problem(level, &request));
+    let closed = request
+        .platform
+        .problem
+        .clone()
+        .or(closed)
         .or(default_checks.clone().err());
     let closed = closed.or_else(|| find_snippet_problem(&levels, &request));
     if closed.is_some() {
@@ -101,20 +100,10 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         });
     }
     if !request.is_http {
-        // The other options of a parent are defaults for its HTTP routes.
-        let is_limit = |name: &str| name.ends_with("-limit") || name == "backend-snippet";
-        let all = levels
-            .iter()
-            .rev()
-            .map(|level| level.parsed.options.names())
-            .enumerate();
-        let skipped = all.flat_map(|(depth, names)| names.into_iter().filter(move |name| depth == 0 || is_limit(name)));
-        let limited = skipped
-            .map(|name| format!("{} of a RoutePolicy, which needs HTTP", option_path(&name)))
-            .collect();
+        let effect = streams::apply(translation, &request, &levels)?;
         return Ok(Effect {
-            limited,
-            ..Effect::default()
+            is_restricted,
+            ..effect
         });
     }
     for level in &levels {
@@ -129,7 +118,10 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
                 .map(|level| level.parsed.options.only(restricts_or_limits)),
         );
     }
-    let parsed_policies = levels.into_iter().map(|level| level.parsed).collect();
+    let (parsed_policies, mut sources): (Vec<_>, Vec<_>) =
+        levels.into_iter().map(|level| (level.parsed, level.sources)).unzip();
+    let default_source = listed::source(translation, &platform::label(platform::UNSELECTIVE), &default_options)?;
+    sources.insert(0, default_source.into_iter().collect());
     let defaults = DefaultSettings {
         options: &default_options,
         checks: &default_checks.unwrap_or_default(),
@@ -164,11 +156,18 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     layers.add_targets(&request, &settings)?;
     if !parent_options.is_empty() {
         let own = &layers.own;
-        let facts = listed::from_options(
+        let mut facts = listed::from_options(
             translation,
             parent_options.iter().chain([&own.options]),
             own.resolved.fallback.clone(),
         )?;
+        parent_options.pop();
+        for (options, sources) in parent_options.iter().zip(&sources) {
+            listed::add_origins(&mut facts, options, sources);
+        }
+        // The enforced policies win, so they come last.
+        sources[1..].rotate_left(request.platform.enforced.len());
+        listed::add_origins(&mut facts, &own.options, &sources.concat());
         translation.spend_copies(layers.effect.targets.len(), &facts)?;
         for target in &mut layers.effect.targets {
             target.listed = Some(facts.clone());
@@ -177,21 +176,53 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     Ok(layers.effect)
 }
 
+/// Returns the merged policies of each object, with those of the route last. The platform's defaults are part of that.
+fn read_levels(translation: &mut Translation, request: &PolicyRequest) -> Result<Vec<MergedPolicies>> {
+    let mut levels = Vec::new();
+    for level in &request.outer {
+        levels.push(MergedPolicies::from_level(translation, level)?);
+    }
+    let own = MergedPolicies::from_level(translation, &request.own)?;
+    if request.platform.defaults.is_empty() {
+        levels.push(own);
+        return Ok(levels);
+    }
+
+    // A value that the route inherits from a parent replaces a default too.
+    let is_inherited = |name: &str| {
+        !restricts_or_limits(name)
+            && OptionName::find(name).is_some_and(|option| option.inheritance() == Inheritance::Replaceable)
+    };
+    let mut replacing = Options::default();
+    for parent in &levels {
+        replacing.overlay(parent.parsed.options.only(is_inherited));
+    }
+    replacing.default_auth = request.skips_default_auth.then_some(false);
+    replacing.overlay(own.parsed.options.clone());
+
+    let mut merged = MergedPolicies::from_defaults(translation, &request.platform.default_level(), &replacing)?;
+    merged.overlay(own);
+    levels.push(merged);
+    Ok(levels)
+}
+
 /// Returns whether an option applies at the level of its own object, so that inner objects do not inherit it.
 fn restricts_or_limits(option: &str) -> bool {
     crate::options::option_role(option).is_some()
 }
 
 /// Returns why a restriction of one object's policies cannot be enforced.
-fn find_problem(
-    MergedPolicies {
+fn find_problem(level: &MergedPolicies, request: &PolicyRequest) -> Option<String> {
+    let MergedPolicies {
         parsed,
         invalid,
         unresolved,
         ..
-    }: &MergedPolicies,
-    request: &PolicyRequest,
-) -> Option<String> {
+    } = level;
+    if !request.is_http {
+        return invalid.clone().or(unresolved.clone()).or(streams::find_problem(level));
+    }
+
     let options = &parsed.options;
     let resolved = &parsed.resolved;
     let has_variable_host = resolved
@@ -199,11 +230,7 @@ fn find_problem(
         .iter()
         .chain(&resolved.mirror)
         .any(|destination| destination.name.as_deref() == Some("$host"));
-    let problem = if !request.is_http && parsed.restricts() {
-        "a RoutePolicy restricts access, which needs HTTP; attach it only to HTTP listeners and routes"
-    } else if !request.is_http {
-        ""
-    } else if options.client_ca().is_some() {
+    let problem = if options.client_ca().is_some() {
         "spec.clientCaSecret of a RoutePolicy works only for Ingresses; use spec.tls.frontend of the Gateway"
     } else if has_variable_host && request.has_unsafe_hosts {
         "a URL of a RoutePolicy has $host, so the route needs host names outside the cluster; set spec.hostnames"
@@ -373,41 +400,6 @@ fn remove_conflicts(
     (effect, copies)
 }
 
-/// Returns the policy of the last of these parents.
-fn build_parent_policy(
-    parents: &[ParsedPolicy],
-    request: &PolicyRequest,
-    settings: &TargetSettings,
-) -> Result<OuterPolicy> {
-    let Some((parent, further)) = parents.split_last() else {
-        return Ok(OuterPolicy::default());
-    };
-    let options = &parent.options;
-    let policy = Policy {
-        limits: target::limits(options),
-        ..access::build_policy(options, parent.resolved.auth.as_ref())?
-    };
-    let mut policy = OuterPolicy {
-        access: AccessControl::from(policy),
-        checks: checks::to_model_checks(&parent.resolved.checks),
-        request: outer::request_edits(options, request.filters.redirect.is_none()),
-        response: outer::response_edits(options),
-        ..OuterPolicy::default()
-    };
-    let mut merged = parent.clone();
-    for outer in further.iter().rev() {
-        merge::inherit(&mut merged, outer);
-    }
-    policy.filters = outer::filters(&merged.options, outer::is_early, settings)?;
-    if policy.has_access_control() {
-        outer::set_cors(
-            &mut policy,
-            &outer::filters(&merged.options, |name| name.starts_with("cors"), settings)?,
-        );
-    }
-    Ok(policy)
-}
-
 /// Removes the `auth-*` options of an object without `auth-url`, and returns their names. As on an Ingress, its
 /// `auth-response-headers` are copied from the default authentication instead. If there is none, those headers are
 /// removed from the client's request.
@@ -466,8 +458,15 @@ impl PolicyLayers {
             outer::redirect_before_credentials(port, objects);
         }
 
-        let parents =
-            (1..=parsed_policies.len()).map(|count| build_parent_policy(&parsed_policies[..count], request, settings));
+        for parent in &parsed_policies {
+            effect
+                .limited
+                .extend(enforced::remove_filters(&mut request.filters, parent)?);
+        }
+
+        let reaches_backend = request.filters.redirect.is_none();
+        let parents = (1..=parsed_policies.len())
+            .map(|count| outer::build_level(&parsed_policies[..count], reaches_backend, settings));
         let mut levels: Vec<_> = parents.collect::<Result<_>>()?;
         for (level, (before, after)) in levels.iter_mut().zip(copies.iter().zip(&copies[1..])) {
             level.copy = (before != after).then(|| after.clone());
@@ -476,8 +475,12 @@ impl PolicyLayers {
         for outer in parsed_policies.iter().rev() {
             identity.extend(access::certificate_headers(&outer.options));
             for name in merge::inherit(&mut own, outer) {
+                let winner = match &outer.enforced {
+                    Some(policy) => format!("that of {}", platform::label(policy)),
+                    None => "its parent's".to_owned(),
+                };
                 effect.limited.push(format!(
-                    "{} of its RoutePolicy, because its parent's wins",
+                    "{} of its RoutePolicy, because {winner} wins",
                     option_path(&name)
                 ));
             }
@@ -514,18 +517,21 @@ impl PolicyLayers {
             copy: copies.first().filter(|own| **own != copied_by(&default)).cloned(),
             ..OuterPolicy::default()
         };
+        let enforced_count = request.platform.enforced.len();
         if first.has_access_control() {
-            let gateway = parsed_policies.first().filter(|_| defaults.options.cors.is_none());
+            let gateway = parsed_policies
+                .get(enforced_count)
+                .filter(|_| defaults.options.cors.is_none());
             let options = gateway.map_or(defaults.options, |gateway| &gateway.options);
             outer::set_cors(
                 &mut first,
                 &outer::filters(options, |name| name.starts_with("cors"), settings)?,
             );
-            if let Some(parent) = levels.first() {
+            if let Some(parent) = levels.get(enforced_count) {
                 outer::share_transport(&mut first.filters, &parent.filters);
             }
             let options = parsed_policies
-                .first()
+                .get(enforced_count)
                 .map_or(defaults.options, |parent| &parent.options);
             if let Some(port) = request
                 .https_port
@@ -664,10 +670,11 @@ impl PolicyLayers {
             if policy.pattern.is_some() && !PolicyTexts::from_policy(&*policy).may_use_group() {
                 policy.pattern = None;
             }
-            self.effect
-                .limited
-                .extend(outer::late_filters(&self.outer, &target.filters));
             let mut outer = self.outer.clone();
+            for level in &mut outer[1..=request.platform.enforced.len()] {
+                enclosure::fit_level(level, &mut target.filters, &matching);
+            }
+            self.effect.limited.extend(outer::late_filters(&outer, &target.filters));
             for level in outer
                 .iter_mut()
                 .filter(|level| level.filters.hsts.is_none() && target.filters.hsts.is_some())

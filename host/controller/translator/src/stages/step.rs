@@ -10,6 +10,7 @@ use crate::{
     gateway::{claims::claimed_ports, class::CLASSES, route::backends::suspect_backends, tenants},
     ingress::neighbours,
     isolation::Isolation,
+    platform,
     policies::TARGETED_KINDS,
     translation::{
         Collection, Resource, Result, Setting, Translation, decode, run_with,
@@ -118,6 +119,9 @@ pub(super) enum Condition {
     /// It is true.
     UntrustedTenants,
     DefaultAnnotations,
+    PlatformPolicies,
+    /// A platform policy selects by the labels of Namespaces.
+    NamespaceSelectors,
     /// The library `haproxy-ingress` is loaded.
     HaproxyIngressKeys,
     /// An Ingress needs the paths or the certificates of others.
@@ -310,6 +314,8 @@ impl Condition {
             Self::Isolated => Ok(Isolation::read(translation)? != Isolation::Off),
             Self::UntrustedTenants => Ok(Isolation::read(translation)? == Isolation::Strict),
             Self::DefaultAnnotations => Ok(!DEFAULT_ANNOTATIONS.get(translation)?.is_empty()),
+            Self::PlatformPolicies => platform::has_policies(translation),
+            Self::NamespaceSelectors => platform::selects_by_namespace_labels(translation),
             Self::HaproxyIngressKeys => Ok(annotations::vocabularies(translation)?.contains_key("haproxy-ingress")),
             Self::IndexedNeighbours => Ok(neighbours::REQUESTS.count_keys(translation, ())? > 0),
             Self::OauthPaths => Ok(annotations::oauth::NAMESPACES.contains(translation, ())),

@@ -42,6 +42,8 @@ pub(crate) enum Detail {
     IgnoredKeys,
     /// A route and an Ingress have overlapping hosts.
     IngressOverlap,
+    /// An ExternalName leads into another namespace.
+    OtherNamespace,
     /// A path looks like a pattern, but is not one.
     LiteralPath,
     /// A canary has no main Ingress.

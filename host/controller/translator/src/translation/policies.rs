@@ -31,7 +31,7 @@ pub(crate) struct Attached {
 }
 
 /// The policies of one object.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Level {
     pub(crate) namespace: String,
     /// The names of the policies for each scope, from the widest to the narrowest. In a scope, the oldest is first.
@@ -39,14 +39,23 @@ pub(crate) struct Level {
     /// The policies for sections that the object does not have. One that restricts access closes all its routes.
     #[serde(default)]
     pub(crate) misplaced: Vec<Attached>,
+    /// The policies of a parent that no HTTP route gets.
+    #[serde(default)]
+    pub(crate) stream_policies: Vec<String>,
 }
 
 /// The input of `policies::target::apply`.
 #[derive(Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct PolicyRequest {
-    /// The policies of the route's parents, the outermost first.
+    /// The enforced platform policies and the policies of the route's parents, the outermost first.
     pub(crate) outer: Vec<Level>,
     pub(crate) own: Level,
+    #[serde(default)]
+    pub(crate) platform: crate::platform::Selection,
+    /// Whether the route's annotation `haptic.rs/default-auth` is false.
+    #[serde(default)]
+    pub(crate) skips_default_auth: bool,
     /// The access control of the setting `default_annotations`, with and without its authentication.
     pub(crate) defaults: [Policy; 2],
     /// Whether that setting has checks.
@@ -175,7 +184,16 @@ impl Level {
         Self {
             namespace: namespace.to_owned(),
             scopes,
-            misplaced: Vec::new(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns a level in which each policy wins over the earlier ones.
+    pub(crate) fn from_scopes(namespace: &str, names: &[String]) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            scopes: names.iter().map(|name| vec![name.clone()]).collect(),
+            ..Self::default()
         }
     }
 

@@ -48,7 +48,7 @@ struct BasicCredentials {
 }
 
 /// Returns whether the first list that includes the client allows it.
-fn first_rule<'r>(
+pub(super) fn first_rule<'r>(
     engine: &Engine,
     environment: &mut dyn Environment,
     client: Option<IpAddr>,

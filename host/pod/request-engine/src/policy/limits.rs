@@ -107,7 +107,7 @@ impl PolicyEvaluation<'_> {
 }
 
 /// Returns an IPv4 address, or the start of the /64 network in which one IPv6 client can use any address.
-fn counted_network(client: IpAddr) -> IpAddr {
+pub(super) fn counted_network(client: IpAddr) -> IpAddr {
     match client.to_canonical() {
         IpAddr::V4(address) => address.into(),
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),

@@ -4,7 +4,7 @@ mod locations;
 
 use std::{borrow::Cow, cell::OnceCell, rc::Rc};
 
-use route_model::{AccessControl, Block, Filters, Policy, Rule};
+use route_model::{AccessControl, Block, Filters, FixedResponse, Policy, Rule};
 
 use super::{PolicyEvaluation, PolicyExit, PolicyResult};
 use crate::{
@@ -382,7 +382,11 @@ impl<'a> PolicyEvaluation<'a> {
         let block = &own.policy.location;
         let wanted_block = &wanted.location;
         let denial = wanted.fixed_response.as_ref();
-        if denial.is_some_and(|response| (400..500).contains(&response.status)) && own.policy.fixed_response.is_none() {
+        let is_skipped = |denial: &FixedResponse| {
+            let own = own.policy.fixed_response.as_ref();
+            own.is_none_or(|own| own.exempt.is_some() && own.exempt != denial.exempt)
+        };
+        if denial.is_some_and(|response| (400..500).contains(&response.status) && is_skipped(response)) {
             return false;
         }
         other

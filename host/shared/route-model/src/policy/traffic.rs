@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
+use crate::{Fragments, text};
 
 /// A regular expression, and the text that replaces the whole value if it matches. The text may use `$1` to `$9` and
 /// variables.
@@ -20,6 +21,30 @@ pub struct FixedResponse {
     /// The value of `Content-Type`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub content_type: Option<String>,
+    /// The keys of the fragments that have a long body, which then replaces `body`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stored_body: Option<String>,
+    /// The comma-separated networks whose requests reach the backend instead.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub exempt: Option<String>,
+}
+
+impl FixedResponse {
+    /// Stores a body of more than 128 bytes, and returns the value for [`Self::stored_body`].
+    pub fn store_body(body: &str, fragments: &mut Fragments) -> String {
+        fragments.shorten(text::encode(body, "/=:,"))
+    }
+
+    /// Reverses [`Self::store_body`]. Returns `None` if a fragment is missing.
+    pub fn read_body(keys: &str, mut fragment: impl FnMut(&str) -> Option<String>) -> Option<String> {
+        let mut is_complete = true;
+        let encoded = Fragments::expand(keys, |key| {
+            let found = fragment(key);
+            is_complete &= found.is_some();
+            found.unwrap_or_default()
+        });
+        text::decode(&encoded).filter(|_| is_complete)
+    }
 }
 
 /// The edits of a response's redirects and cookies. In each list, only the first matching replacement applies.

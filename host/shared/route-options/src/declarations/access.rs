@@ -154,6 +154,21 @@ macro_rules! access {
                      server gets the credentials and admits clients.",
                 ).closes_if_invalid()),
             }
+            AuthProtocol(auth_protocol: String) = "auth-protocol" {
+                access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Text("nginx"), needs: [],
+                key: Some(NativeKey::words(
+                    &[("nginx", "nginx"), ("envoy", "envoy")],
+                    "With `envoy`, the service gets the request's own method, `Host`, `Authorization` and \
+                     `auth-sent-headers`. Only 200 allows the request, and the client gets any other response.",
+                ).closes_if_invalid()),
+            }
+            AuthSentHeaders(auth_sent_headers: Vec<String>) = "auth-sent-headers" {
+                access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [AuthProtocol],
+                key: Some(NativeKey::form(
+                    Form::Names,
+                    "The further headers of the request that the service gets with `auth-protocol: envoy`.",
+                ).closes_if_invalid()),
+            }
             AuthMethod(auth_method: String) = "auth-method" {
                 access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::words(

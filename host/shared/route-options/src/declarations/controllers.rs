@@ -23,10 +23,6 @@ macro_rules! controllers {
                 access: None, scope: Applied, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: None,
             }
-            PassthroughAddressLists(passthrough_address_lists: bool) = "passthrough-address-lists" {
-                access: None, scope: Applied, effect: Request, url: Ignored, neutral: Empty, needs: [],
-                key: None,
-            }
             GlobalRules(global_rules: Vec<String>) = "global-rules" {
                 access: None, scope: Applied, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: None,

@@ -185,7 +185,18 @@ macro_rules! paths {
             }
             FixedResponseBody(fixed_response_body: String) = "fixed-response-body" {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
-                key: Some(NativeKey::form(Form::Body, "The body of the fixed response. It has no variables.")),
+                key: Some(NativeKey::form(
+                    Form::Body,
+                    "The body of the fixed response, of up to 128 KiB. It has no variables.",
+                )),
+            }
+            FixedResponseExempt(fixed_response_exempt: Vec<String>) = "fixed-response-exempt" {
+                access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty,
+                needs: [FixedResponseStatus, FixedResponseBody],
+                key: Some(NativeKey::form(
+                    Form::Networks,
+                    "The clients that reach the backend instead of getting the fixed response.",
+                )),
             }
             FixedResponseContentType(fixed_response_content_type: String) = "fixed-response-content-type" {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],

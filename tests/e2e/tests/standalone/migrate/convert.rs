@@ -80,6 +80,40 @@ fn the_examples_give_their_expected_output() -> Result<()> {
 
 #[test]
 #[ignore = "make test-proxy"]
+fn a_selector_with_expressions_leaves_out_the_exempt_routes() -> Result<()> {
+    let route = |name: &str, labels: Value| {
+        let metadata = json!({ "name": name, "namespace": "shop", "labels": labels });
+        json!({ "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": metadata, "spec": {} })
+    };
+    let selector = json!({
+        "kind": "HTTPRoute", "matchLabels": { "app": "shop" },
+        "matchExpressions": [{ "key": "public", "operator": "DoesNotExist" }],
+    });
+    let login =
+        json!({ "http": { "backendRefs": [{ "name": "porter", "port": 9000 }] }, "headersToExtAuth": ["Cookie"] });
+    let policy = json!({
+        "apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "SecurityPolicy",
+        "metadata": { "name": "login", "namespace": "shop" },
+        "spec": { "targetSelectors": [selector], "extAuth": login },
+    });
+    let objects = [
+        route("admin", json!({ "app": "shop" })),
+        route("api", json!({ "app": "shop", "public": "true" })),
+        policy,
+    ];
+
+    let output = convert(&objects, &["--output", "json"])?;
+
+    assert_eq!(output.code, 0, "{}{}", output.out, output.err);
+    let document: Value = serde_json::from_str(&output.out)?;
+    let spec = &written(&document["converted"][0], "RoutePolicy")["spec"];
+    assert_eq!(super::column(&spec["targetRefs"], "name"), "admin");
+    assert_eq!(spec["authSentHeaders"], json!(["Cookie"]));
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
 fn the_order_of_the_input_does_not_matter() -> Result<()> {
     let directory = crate::product::root().join("tests/cases/convert");
     let text = fs::read_to_string(directory.join("ingresses.yaml"))?;

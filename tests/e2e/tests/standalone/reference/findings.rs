@@ -16,7 +16,7 @@ use crate::product::{
 };
 
 /// The CamelCase texts in the sources of findings that are not codes.
-const OTHER_WORDS: [&str; 8] = [
+const OTHER_WORDS: [&str; 10] = [
     "ConfigMap",
     "DaemonSet",
     "DenyNew",
@@ -24,6 +24,8 @@ const OTHER_WORDS: [&str; 8] = [
     "GatewayClass",
     "IngressClass",
     "ListenerSet",
+    "NoReadyEndpoints",
+    "OtherNamespace",
     "RoutePolicy",
 ];
 

@@ -69,6 +69,21 @@ async fn tcp_services(haproxy: HaproxyBuild) -> Result<()> {
     .await;
     assert_eq!(haptic.processes()?, processes);
 
+    // An address list and a connection limit need no reload either.
+
+    services["web"]["allow_list"] = json!([shop.address(61)]);
+    services["mail"]["connection_limit"] = 1.into();
+    shop.configure(&json!({ "tcp_services": services }))?;
+    eventually("the address list", async || request.send().await.is_err().then_some(())).await;
+    let request = request.source(&shop.address(61));
+    assert_eq!(request.send().await?.status, 200);
+
+    let _first = TcpStream::connect(address(9101)).await?;
+    let _accepted = listener.accept().await?;
+    let mut second = TcpStream::connect(address(9101)).await?;
+    assert_eq!(second.read(&mut [0; 1]).await.unwrap_or(0), 0);
+    assert_eq!(haptic.processes()?, processes);
+
     shop.configure(&json!({ "tcp_services": { "web": entry(8080, "web") } }))?;
     haptic
         .wait_for_message(0, &["spec.extraContext.tcp_services.web.port is 8080"])

@@ -2,7 +2,7 @@
 #
 # The valid values of a group are set together, because each `default_annotations` needs its own configuration. Add a
 # row to a group in which no other option hides its effect. An option that others need may be in several groups.
-# `$TOO_LONG` stands for 5,000 bytes.
+# `$TOO_LONG` stands for 140,000 bytes.
 backend:
   load-balance: ["leastconn", "fastest"]
   timeout-server: ["41s", "soon"]
@@ -43,6 +43,7 @@ redirect:
 fixed-response:
   fixed-response-status: ["418", "99"]
   fixed-response-body: ["closed", "$TOO_LONG"]
+  fixed-response-exempt: ["192.0.2.0/24", "office"]
   fixed-response-content-type: ["text/html", "a\nb"]
 headers:
   upstream-host: ["inner.test", "$unknown"]
@@ -109,6 +110,8 @@ auth-service:
 unverified-services:
   auth-url: ["https://auth.example/check", "ftp://auth.example/"]
   auth-skip-tls-verify: ["true", "perhaps"]
+  auth-protocol: ["envoy", "caddy"]
+  auth-sent-headers: ["Cookie", "a(b"]
   mirror-url: ["https://copy.example/", "ftp://copy.example/"]
   mirror-skip-tls-verify: ["true", "perhaps"]
   client-ca-secret: ["certificate", "Not A Name"]

@@ -77,6 +77,17 @@ pub(super) fn reference_grant(number: usize) -> Vec<Value> {
     ]
 }
 
+/// Returns a Namespace with a route.
+pub(super) fn team(number: usize) -> Vec<Value> {
+    let mut objects = reference_grant(number);
+    objects.push(namespace(&name(number), &json!({})));
+    objects
+}
+
+pub(super) fn namespace(name: &str, labels: &Value) -> Value {
+    json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name, "labels": labels } })
+}
+
 pub(super) fn listener_set(number: usize) -> Vec<Value> {
     let name = name(number);
     let listener = json!({

@@ -1,10 +1,28 @@
 //! The certificates and CAs that the translator declares.
 
+use std::sync::LazyLock;
+
+use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_model::translation::{HostResult, KeyPair, TlsFiles};
 use minijinja::{Value, value::Kwargs};
 
 use super::{Host, charge};
 use crate::tls;
+
+const PEM_LINE_BYTES: usize = 48;
+
+static SYSTEM_CAS: LazyLock<String> = LazyLock::new(|| {
+    let mut pem = String::new();
+    for certificate in &haptic_x509::system_cas().certificates {
+        pem.push_str("-----BEGIN CERTIFICATE-----\n");
+        for line in certificate.chunks(PEM_LINE_BYTES) {
+            BASE64_STANDARD.encode_string(line, &mut pem);
+            pem.push('\n');
+        }
+        pem.push_str("-----END CERTIFICATE-----\n");
+    }
+    pem
+});
 
 fn text(value: &Value) -> Option<String> {
     value.as_str().map(str::to_owned)
@@ -33,6 +51,10 @@ impl TlsFiles for Host<'_, '_, '_> {
 
     fn ca_file(&mut self, name: &str, pem: &str) -> HostResult<String> {
         self.look_up(|_| Ok(tls::ca_file(name, pem)?.to_string()))
+    }
+
+    fn system_cas(&mut self) -> HostResult<&'static str> {
+        Ok(&SYSTEM_CAS)
     }
 
     fn ca_error(&mut self, pem: &str) -> HostResult<Option<String>> {

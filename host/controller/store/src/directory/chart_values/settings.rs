@@ -76,13 +76,23 @@ fn tcp_services(given: &Value) -> Map<String, Value> {
     let mut services = Map::new();
     for (name, service) in fields(given) {
         let backend = &service["backend"];
-        let setting = json!({
+        let mut setting = json!({
             "port": service["port"],
             "namespace": backend["namespace"],
             "service": backend["name"],
             "service_port": backend["port"],
             "send_proxy": with_defaults(&service["sendProxy"], json!(false)),
         });
+        let optional = [
+            ("allowList", "allow_list"),
+            ("denyList", "deny_list"),
+            ("connectionLimit", "connection_limit"),
+        ];
+        for (value, field) in optional {
+            if !service[value].is_null() {
+                setting[field] = service[value].clone();
+            }
+        }
         services.insert(name.clone(), setting);
     }
     services

@@ -5,7 +5,9 @@ use crate::translation::{Collection, Reason, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 
-use super::{ListenerReport, ObjectListeners};
+use serde_json::json;
+
+use super::{ListenerReport, ObjectListeners, alpn};
 use crate::gateway::{
     certificates::check_key_pair,
     conditions::Problem,
@@ -16,8 +18,8 @@ use crate::gateway::{
     tenants,
 };
 
-/// The paths of default certificates, by Gateway, port, mode and rank: 0 without a host name, 1 with a wildcard.
-const DEFAULT_CERTIFICATES: Collection<(String, u64, ListenerMode, u64), String> =
+/// The default certificates, by Gateway, port, mode and rank: 0 without a host name, 1 with a wildcard.
+const DEFAULT_CERTIFICATES: Collection<(String, u64, ListenerMode, u64), DefaultCertificate> =
     Collection::new("gateway-default-certificates");
 
 /// The set of the names in the certificates of each HTTPS listener without a host name, by its ID.
@@ -25,6 +27,13 @@ const CERTIFIED_NAMES: Collection<(String, String), bool> = Collection::new("_ga
 
 /// The number of names that one entry of a crt-list can exclude.
 pub(crate) const MAX_EXCLUSIONS: usize = 100;
+
+#[derive(Clone, PartialEq, Serialize)]
+struct DefaultCertificate {
+    path: String,
+    /// The ALPN protocols of its listener.
+    protocols: Option<String>,
+}
 
 /// A usable certificate of a listener.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -151,6 +160,7 @@ impl ObjectListeners<'_> {
     ) -> Result<()> {
         let host = &listener.hostname;
         let mode = listener.mode();
+        let protocols = alpn::protocols(listener);
         let closest = if host.is_empty() {
             Vec::new()
         } else {
@@ -194,12 +204,22 @@ impl ObjectListeners<'_> {
             let exclusions = others.take(MAX_EXCLUSIONS).map(|name| format!("!{name}"));
             if !names.is_empty() {
                 let filters: Vec<_> = names.iter().cloned().chain(exclusions).collect();
-                translation.crt_list_entry(&format!("{}_{}.crtlist", port.files, mode.name()), path, &filters);
+                let list = format!("{}_{}.crtlist", port.files, mode.name());
+                if let Some(protocols) = &protocols {
+                    let entry = json!({ "list": list, "pem": path, "sni": filters, "protocols": protocols });
+                    translation.include("_gateway-alpn-entry", json!({ "entry": entry }))?;
+                } else {
+                    translation.crt_list_entry(&list, path, &filters);
+                }
             }
             // A wildcard in a crt-list covers one label, so deeper names depend on the default certificate.
             if index == 0 && (host.is_empty() || host.starts_with("*.")) {
                 let key = (self.id, port.number, mode, u8::from(!host.is_empty()));
-                DEFAULT_CERTIFICATES.emit(translation, key, path);
+                let default = DefaultCertificate {
+                    path: path.clone(),
+                    protocols: protocols.clone(),
+                };
+                DEFAULT_CERTIFICATES.emit(translation, key, &default);
             }
         }
         Ok(())

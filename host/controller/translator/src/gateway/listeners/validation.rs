@@ -3,7 +3,7 @@
 use crate::translation::{Finding, Reason, Result, Translation};
 use serde_json::json;
 
-use super::{ListenerReport, ObjectListeners};
+use super::{ListenerReport, ObjectListeners, alpn};
 use crate::gateway::{
     claims::{MINIMUM_TLS_VERSION, WIDER_NAMES, wider_hosts},
     conditions::Problem,
@@ -72,10 +72,7 @@ impl ObjectListeners<'_> {
             },
         };
         report.valid = report.rejected.is_none() && !report.kinds.is_empty();
-        if !listener.tls.options.is_empty() {
-            let message = format!("listener {}: tls.options has no effect", listener.name);
-            translation.warn(&Finding::warning(Reason::UnsupportedValue, message, "remove it"));
-        }
+        alpn::report_options(translation, listener);
         Ok(())
     }
 

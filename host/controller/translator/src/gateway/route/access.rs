@@ -6,7 +6,7 @@ use crate::translation::{
     settings::{DEFAULT_ANNOTATIONS, UnenforcedAccess},
     to_text,
 };
-use route_model::{AddressAction as Verdict, Policy};
+use route_model::Policy;
 use serde_json::{Map, Value};
 
 use super::{
@@ -34,6 +34,7 @@ pub(super) struct RouteAccess {
     /// The policy of `default_annotations`, and the same without its authentication.
     pub(super) defaults: [Policy; 2],
     pub(super) has_default_checks: bool,
+    pub(super) skips_default_auth: bool,
     pub(super) is_closed: bool,
     /// The keys of the route. Those of other products close only the rules without access control.
     pub(super) unenforced: UnenforcedKeys,
@@ -68,14 +69,12 @@ impl Route<'_> {
             .annotation("haptic.rs/default-auth")
             .map_or_default(to_text);
         let mut exempt = self.default_access(translation, false)?.policy;
-        let mut default = self.default_access(translation, !default_auth.eq_ignore_ascii_case("false"))?;
+        let skips_default_auth = default_auth.eq_ignore_ascii_case("false");
+        let mut default = self.default_access(translation, !skips_default_auth)?;
 
         if default.closed && is_http && closes {
             // The operator must fix the default, so the route itself stays accepted.
-            let policy = Policy {
-                addresses: vec![(Verdict::Deny, "all".to_owned())],
-                ..Policy::default()
-            };
+            let policy = Policy::deny_all();
             exempt = policy.clone();
             default = DefaultAccess {
                 policy,
@@ -87,22 +86,27 @@ impl Route<'_> {
         }
         let keys = self.restricting_keys(translation)?;
         let mut unenforced = keys.labels(Protection::Enforced);
-        if default.closed || (!is_http && (default.has_checks || !default.policy.is_empty())) {
+        let without_lists = Policy {
+            addresses: Vec::new(),
+            ..default.policy.clone()
+        };
+        if default.closed || (!is_http && (default.has_checks || without_lists.restricts_access())) {
             unenforced.push("the access control in default_annotations".to_owned());
         }
         let access = RouteAccess {
-            defaults: if is_http {
-                [default.policy, exempt]
-            } else {
-                Default::default()
-            },
+            defaults: [default.policy, exempt],
             has_default_checks: is_http && default.has_checks,
+            skips_default_auth,
             is_closed: closes && !unenforced.is_empty(),
             unenforced: keys,
         };
         let problem = format!("haptic cannot enforce {} on this {}", unenforced.join(", "), self.kind);
         if access.is_closed {
-            let hint = "use a RoutePolicy, or set extraContext.unenforced_access_control to serve";
+            let hint = if is_http {
+                "use a RoutePolicy, or set extraContext.unenforced_access_control to serve"
+            } else {
+                "only the address lists of a RoutePolicy or of the defaults work without HTTP"
+            };
             problems
                 .dropped
                 .push(format!("the route is closed, because {problem}; {hint}"));
@@ -116,8 +120,10 @@ impl Route<'_> {
             ));
         }
 
-        let has_policies =
-            access.has_default_checks || !self.policies.is_empty() || !self.inheritance.policies.is_empty();
+        let has_policies = access.has_default_checks
+            || !self.policies.is_empty()
+            || !self.platform.is_empty()
+            || !self.inheritance.policies.is_empty();
         if access.is_closed || has_policies || self.spec.filters().any(ParsedFilter::may_restrict_access) {
             translation.on_failure(|translation| {
                 self.close_hosts(translation, attachments);

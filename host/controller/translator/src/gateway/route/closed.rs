@@ -14,7 +14,7 @@ use crate::{
     closing::{ClosedRequests, close_route},
     entries::Encoder,
     gateway::{listeners::PARENTS, objects::or_default, rule},
-    translation::{Finding, Parsed, Reason, Result, Translation, policies::attached},
+    translation::{Finding, Parsed, Reason, Result, Translation},
 };
 
 /// The fields that identify a parent. One of the wrong type counts as not set.
@@ -32,7 +32,7 @@ pub(crate) fn close(translation: &mut Translation) -> Result<()> {
     let item = translation.item_field(&[])?.unwrap_or_default();
     let input = RouteInput::new(translation, item)?;
     let mut route = Route::new(&input)?;
-    route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
+    route.read_policies(translation)?;
     let Ok((_, attachments)) = route.attach(translation) else {
         return Ok(());
     };
@@ -142,6 +142,7 @@ impl Route<'_> {
             || access.has_default_checks
             || !access.defaults[0].is_empty()
             || !self.policies.is_empty()
+            || !self.platform.is_empty()
             || !access.unenforced.is_empty()
             || attachments
                 .iter()

@@ -40,7 +40,17 @@ impl RouteParent {
     /// Selects the parent's policies for one of its listeners.
     pub(super) fn level(&self, namespace: &str, policies: &[Attached], listener: &str) -> Level {
         let names: Vec<_> = self.listeners.iter().map(|listener| listener.name.as_str()).collect();
-        Level::new(namespace, policies, listener).with_misplaced(policies, &names)
+        let mut level = Level::new(namespace, policies, listener).with_misplaced(policies, &names);
+
+        let mut http_listeners = self.listeners.iter().filter(|listener| listener.serves_http());
+        let is_http = http_listeners.clone().any(|http| http.name == listener);
+        let has_http = http_listeners.next().is_some();
+        for policy in policies.iter().filter(|_| !is_http) {
+            if policy.section == listener || (policy.section.is_empty() && !has_http) {
+                level.stream_policies.push(policy.name.clone());
+            }
+        }
+        level
     }
 }
 
@@ -77,10 +87,11 @@ impl RouteScope<'_> {
         backend: Option<&BackendReference>,
     ) -> Result<Effect> {
         let namespace = &self.route.metadata.namespace;
-        let outer = self
-            .group
-            .first()
-            .map_or_default(|attachment| attachment.context.policies.clone());
+        let platform = &self.route.platform;
+        let mut outer = platform.outer_levels();
+        if let Some(attachment) = self.group.first() {
+            outer.extend(attachment.context.policies.iter().cloned());
+        }
         let policies = &self.route.policies;
         let mut own = Level::new(namespace, policies, rule).with_misplaced(policies, &self.route.rule_names());
         // The last filter wins, whereas a scope starts with its winner.
@@ -103,12 +114,15 @@ impl RouteScope<'_> {
             ..Effect::default()
         };
 
-        let has_defaults = self.access.has_default_checks || !self.access.defaults[0].is_empty();
+        let has_defaults =
+            self.access.has_default_checks || !self.access.defaults[0].is_empty() || !platform.is_empty();
         let has_policies = has_defaults || inheritance.defaults.is_some() || !outer.is_empty() || !own.is_empty();
         if has_policies || !filtered.options.is_empty() || !filtered.access_controls.is_empty() {
             let request = PolicyRequest {
                 outer,
                 own,
+                platform: platform.clone(),
+                skips_default_auth: self.access.skips_default_auth,
                 defaults: self.access.defaults.clone(),
                 has_default_checks: self.access.has_default_checks,
                 ingress_defaults: inheritance.defaults.clone().map(|table| IngressDefaults {

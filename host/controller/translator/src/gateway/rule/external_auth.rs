@@ -1,6 +1,7 @@
 //! The filter `ExternalAuth`.
 
-use crate::translation::{distinct, non_empty};
+use crate::ingress::access::with_envoy_protocol;
+use crate::translation::non_empty;
 use route_model::{AccessControl, Destination, ExternalAuth, text};
 
 use crate::gateway::route::objects::{AuthFilter, Http};
@@ -29,24 +30,17 @@ impl AuthFilter {
             return Err(format!("{name} is not a header name"));
         }
         let path = format!("{}$request_uri", path.trim_end_matches('/').replace('$', "$$"));
-        let sent = allowed_headers
-            .iter()
-            .map(|name| name.to_ascii_lowercase())
-            .chain(["authorization".to_owned()]);
         let auth = ExternalAuth {
             destination: Destination {
                 backend,
-                host: "$http_host".to_owned(),
                 path,
                 ..Destination::default()
             },
-            only: Some(distinct(sent.collect())),
             copy: non_empty(allowed_response_headers.clone()).or(Some(vec!["*".to_owned()])),
-            relay: true,
             ..ExternalAuth::default()
         };
         Ok(AccessControl {
-            auth: Some(auth),
+            auth: Some(with_envoy_protocol(auth, allowed_headers)),
             ..AccessControl::default()
         })
     }

@@ -7,8 +7,10 @@ use crate::translation::{
     settings::{HSTS, HTTPS_REDIRECT, PUBLIC_HTTPS_PORT},
 };
 use haptic_model::MinorVersion;
+use route_model::Target;
 use serde_json::{Value, json};
 
+use super::passthrough;
 use crate::{
     annotations::{
         has_options_for_all,
@@ -25,6 +27,7 @@ use crate::{
         target::TargetSettings,
     },
     is_default,
+    listed::OptionSource,
     options::OptionMap,
     policies::ingress::AppliedPolicies,
 };
@@ -61,6 +64,9 @@ pub(super) struct AppliedAnnotations {
     pub(super) backend: Backend,
     /// The settings of its backends for TLS passthrough.
     pub(super) passthrough: Option<Backend>,
+    /// The access control of those connections, without a backend.
+    pub(super) connection_target: Target,
+    pub(super) sources: Vec<OptionSource>,
     pub(super) haproxy: MinorVersion,
 }
 
@@ -143,10 +149,14 @@ impl<'a> IngressAnnotations<'a> {
                 .into_iter()
                 .chain(summary.passthrough.clone().unwrap_or_default())
                 .collect(),
-            rules: Some(Box::new(summary.passthrough_lists.clone())),
             ..Backend::default()
         });
+        let mut connection_target = Target::default();
+        if is_passthrough {
+            connection_target = passthrough::build_target(translation, path_closer.hosts.namespace, &summary)?;
+        }
         let is_canary = summary.is_canary();
+        let sources = summary.sources.clone();
 
         let balance = backend.balance.as_deref().unwrap_or(DEFAULT_BALANCE).to_owned();
         let settings = TargetSettings {
@@ -174,6 +184,8 @@ impl<'a> IngressAnnotations<'a> {
             plain,
             backend,
             passthrough,
+            connection_target,
+            sources,
             haproxy,
         })
     }

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::{admission::AppliedAnnotations, tls::Certificate};
 use crate::{
-    annotations::defaults::DEFAULT_OPTIONS,
     ingress::plan::Plan,
     options::{Options, option_role},
+    platform,
     policies::ingress_defaults,
     translation::{Result, Setting, Translation},
 };
@@ -31,7 +31,7 @@ pub(super) fn build(
     own: &Options,
     certificates: &[Certificate],
 ) -> Result<IngressOutline> {
-    let defaults: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
+    let defaults = platform::default_annotations(translation)?;
     let route_defaults = ingress_defaults::all(translation)?;
     let used = plan
         .paths

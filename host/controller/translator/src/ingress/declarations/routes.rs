@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::translation::{Finding, Metadata, PartLabel, Reason, Result, Stop, Translation};
-use route_model::{CLOSED_BACKEND, Route, Target, text};
+use route_model::{CLOSED_BACKEND, Route, RouteEntries, Target, text};
 use serde_json::{Value, json};
 
 use super::admission::AppliedAnnotations;
@@ -215,13 +215,29 @@ impl<'a> RouteBuilder<'a> {
             let routed = service.map(|service| {
                 let mut backend = self.backend(service, settings.clone());
                 backend.name.push_str(":tls");
-                let entry = EntryGroup::single("tls-hosts.map", rule.host().to_owned(), backend.name.clone());
-                (vec![backend], vec![entry])
+                let entries = self.passthrough_entries(rule.host(), &backend.name);
+                (vec![backend], entries)
             });
             let message = "TLS passthrough needs a host, and exactly one path / with a Service";
             let problem = || Finding::invalid(message, "paths are encrypted, so use one rule for each host");
             self.add_part(format!("spec.rules[{index}]"), routed.ok_or_else(problem), None);
         }
+    }
+
+    fn passthrough_entries(&self, host: &str, backend: &str) -> Vec<EntryGroup> {
+        let mut target = self.applied.connection_target.clone();
+        if target.policy.is_empty() {
+            return vec![EntryGroup::single("tls-hosts.map", host.to_owned(), backend.to_owned())];
+        }
+
+        backend.clone_into(&mut target.backend);
+        let route = RouteEntries {
+            value: target.encode(&self.metadata.id()),
+            ..RouteEntries::default()
+        };
+        let mut entries = listed::entries(&[target.listed], &route);
+        entries.push(EntryGroup::single("tls-hosts.map", host.to_owned(), route.value));
+        entries
     }
 
     /// Declares each backend and each part alone. A part is skipped if one of its backends has failed.
@@ -335,7 +351,11 @@ impl<'a> RouteBuilder<'a> {
         }
         if let Some(options) = self.listed_options.as_ref().filter(|_| !backends.is_empty()) {
             if !options.is_empty() {
-                listed::add_options(target.listed.get_or_insert_default(), options);
+                let facts = target.listed.get_or_insert_default();
+                listed::add_options(facts, options);
+                if annotated.is_none() {
+                    listed::add_origins(facts, options, &self.applied.sources);
+                }
             }
             listed::add_port_numbers(translation, &mut target, &backends);
         }

@@ -124,15 +124,15 @@ pub(super) fn claim_connections(translation: &mut Translation, spec: &Spec, gran
     }
 }
 
-/// Reports what needs HTTP on an Ingress with TLS passthrough.
+/// Reports what needs HTTP on an Ingress with TLS passthrough. `spec.tls` does not count, because cert-manager issues
+/// the backend's certificate from it.
 pub(super) fn report_unused(translation: &mut Translation, spec: &Spec, annotations: &OptionMap) {
     let for_http = regex!(r"^haptic\.rs/(?:backend-.*|timeout-.*|request-header|hsts|https-redirect)$");
     let mut unused: Vec<_> = annotations
         .keys()
         .map(String::as_str)
-        .filter(|key| for_http.is_match(key))
+        .filter(|key| for_http.is_match(key) && *key != "haptic.rs/backend-protocol")
         .collect();
-    unused.extend(spec.tls.iter().any(|tls| tls.secret().is_some()).then_some("spec.tls"));
     unused.extend(spec.has_default_backend().then_some("spec.defaultBackend"));
     if !unused.is_empty() {
         let message = format!("these have no effect with TLS passthrough: {}", unused.join(", "));

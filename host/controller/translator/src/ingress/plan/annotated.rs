@@ -4,7 +4,9 @@ mod hosts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::listed;
+use crate::listed::{self, OptionSource};
+use route_model::ListedFacts;
+
 use crate::translation::{Metadata, Result, Translation, non_empty};
 
 use super::{AnnotatedPlan, PathTarget, Plan, PlanContext, PlannedPath, implicit};
@@ -13,8 +15,9 @@ use crate::{
         self,
         config_maps::{self, Loader},
     },
-    checks::{self, ingress::IngressChecks},
+    checks::{self, CheckFamily, ingress::IngressChecks},
     dependencies::{self, Dependent},
+    fixed_responses,
     ingress::{
         ServiceRef, Spec, backend,
         canary::{BALANCE_OPTIONS, CanaryPath},
@@ -29,6 +32,7 @@ use crate::{
         variables::PolicyTexts,
     },
     options::{Options, is_on},
+    platform::{self, Selection},
 };
 
 /// The options of an Ingress or of one of its Services, with their references.
@@ -57,6 +61,8 @@ struct Planner<'a> {
     /// Whether access to the Ingress is restricted, or must be.
     is_protected: bool,
     checks: &'a IngressChecks,
+    selection: &'a Selection,
+    sources: &'a [OptionSource],
     keeps_options: bool,
     annotated: AnnotatedPlan,
 }
@@ -69,8 +75,8 @@ pub(super) fn translate(
     context: PlanContext,
     may_serve_unknown_hosts: bool,
 ) -> Result<Plan> {
-    let summary = context.summary;
-    let mut main = ScopedOptions::new(summary.options.unwrap_or(summary.own));
+    let mut summary = context.summary;
+    let mut main = ScopedOptions::new(summary.options.take().unwrap_or(std::mem::take(&mut summary.own)));
     main.options
         .default_backend_for_all
         .take_if(|_| !may_serve_unknown_hosts);
@@ -92,7 +98,7 @@ pub(super) fn translate(
     let checks = if is_closed {
         None
     } else {
-        IngressChecks::declare(translation, metadata, &summary.policies, &main.options)?
+        IngressChecks::declare(translation, metadata, &summary, &main.options)?
     };
     let mut resolve = |scope: &mut ScopedOptions, is_closed: bool| -> Result<()> {
         let Some(checks) = checks.as_ref().filter(|_| !is_closed) else {
@@ -137,6 +143,8 @@ pub(super) fn translate(
         aliases,
         is_protected: summary.protected || main.resolved.is_none() || hosts.any_requires_clients(),
         checks: &checks,
+        selection: &summary.platform,
+        sources: &summary.sources,
         keeps_options: context.keeps_options,
         annotated: AnnotatedPlan::default(),
     };
@@ -146,7 +154,12 @@ pub(super) fn translate(
         .iter()
         .filter_map(|path| Some((path.host.as_deref()?, &path.matching)))
         .collect();
-    if checks.own.iter().any(|check| check.callback.is_some()) {
+    if checks
+        .own
+        .iter()
+        .chain(checks.enclosure.checks())
+        .any(|check| check.callback.is_some())
+    {
         translation.spend_patterns(matches.iter().map(|(_, matching)| *matching))?;
     }
     checks.report_callbacks(translation, metadata, &matches);
@@ -180,11 +193,13 @@ fn publish_dependencies<'a>(
 ) {
     let references = scopes.filter_map(|scope| scope.resolved.as_ref());
     let own = references.flat_map(ResolvedReferences::dependencies);
+    let enforced = checks.enclosure.policies.iter();
+    let enforced = enforced.flat_map(|policy| policy.resolved.dependencies());
     let dependent = Dependent::object("Ingress", &metadata.namespace, &metadata.name);
     dependencies::publish(
         translation,
         &dependent,
-        own.chain(checks::dependencies(&checks.defaults)),
+        own.chain(checks::dependencies(&checks.defaults)).chain(enforced),
     );
 }
 
@@ -215,12 +230,13 @@ impl ScopedOptions {
         }
     }
 
-    /// Replaces address lists with references, once for all paths. Returns false after a finding if one is unusable.
+    /// Replaces address lists and a long body with references, once for all paths. Returns false after a finding if one is unusable.
     fn store_lists(&mut self, translation: &mut Translation, references: References<'_>) -> Result<bool> {
         let Some(replaced) = address_lists::store_long(translation, &mut self.options)? else {
             return Ok(false);
         };
         self.written_lists = replaced;
+        self.written_lists.fixed_response_body = fixed_responses::store_long(translation, &mut self.options);
         self.written_lists
             .allow_list_config_map
             .clone_from(&self.options.allow_list_config_map);
@@ -342,7 +358,7 @@ impl Planner<'_> {
             },
             settings: self.settings,
         })?;
-        self.checks.complete(translation, &mut target);
+        self.checks.complete(translation, &mut target, &path.matching);
 
         // On an alias, nginx's `$server_name` is still the host of the rule.
         let policy = &mut target.policy;
@@ -358,11 +374,7 @@ impl Planner<'_> {
             translation.warn(finding);
         }
         if listed::is_requested(translation)? {
-            target.listed = Some(listed::from_options(
-                translation,
-                [&scope.as_written(options)],
-                resolved.fallback.clone(),
-            )?);
+            target.listed = Some(self.list_options(translation, &scope.as_written(options), resolved)?);
         }
 
         let variant = service.and_then(|_| self.variant(options, resolved));
@@ -381,6 +393,29 @@ impl Planner<'_> {
             planned.canary = Some((canary_path.service.clone(), self.variant(&options, resolved)));
         }
         Ok(planned)
+    }
+
+    fn list_options(
+        &self,
+        translation: &mut Translation,
+        options: &Options,
+        resolved: &ResolvedReferences,
+    ) -> Result<Box<ListedFacts>> {
+        let enclosure = &self.checks.enclosure;
+        let mut checks = listed::default_checks(translation, self.selection, options)?;
+        checks.overlay(options.clone());
+        let options = checks;
+
+        let all = enclosure.options().chain([&options]);
+        let mut facts = listed::from_options(translation, all, resolved.fallback.clone())?;
+        if let Some(default_source) = self.sources.get(..1) {
+            let default_annotations = platform::default_annotations(translation)?;
+            let checks = default_annotations.only(|name| CheckFamily::for_option(name).is_some());
+            listed::add_origins(&mut facts, &checks, default_source);
+        }
+        enclosure.add_origins(&mut facts);
+        listed::add_origins(&mut facts, &options, self.sources);
+        Ok(facts)
     }
 
     fn variant(&mut self, options: &Options, resolved: &ResolvedReferences) -> Option<usize> {

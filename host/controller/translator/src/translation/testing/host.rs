@@ -353,6 +353,10 @@ impl TlsFiles for RecordingHost<'_> {
         Ok(format!("ssl/{name}"))
     }
 
+    fn system_cas(&mut self) -> HostResult<&'static str> {
+        Ok("")
+    }
+
     fn ca_error(&mut self, _: &str) -> HostResult<Option<String>> {
         self.find_text(&json!("ca-error"))
     }

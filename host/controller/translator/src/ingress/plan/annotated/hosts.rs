@@ -8,12 +8,12 @@ use route_model::{PathType, Target, text};
 
 use super::{Planner, ScopedOptions};
 use crate::{
-    annotations::defaults::DEFAULT_OPTIONS,
     ingress::{
         certificates, facts::HostFacts, owners, paths::IngressPath, plan::implicit, redirects,
         references::ResolvedReferences, spec::IngressBackend,
     },
     options::{HttpsRedirect, Options, is_on},
+    platform,
 };
 
 impl Planner<'_> {
@@ -71,7 +71,9 @@ impl Planner<'_> {
         }
 
         let checks = resolved.checks.iter().chain(&self.checks.defaults);
-        if options.https_redirect.is_none() && options.asks_for_credential(checks) {
+        let is_undecided = options.https_redirect.is_none() && options.asks_for_credential(checks);
+        let is_overruled = self.checks.enclosure.needs_https() && options.https_redirect != Some(HttpsRedirect::Always);
+        if is_undecided || is_overruled {
             options.to_mut().https_redirect = Some(HttpsRedirect::WithTls);
         }
         Ok(Some(options))
@@ -94,7 +96,8 @@ impl Planner<'_> {
 
         // No client should send a credential in plain text to a host that has a valid certificate.
         let checks = resolved.checks.iter().chain(&self.checks.defaults);
-        Ok(options.asks_for_credential(checks) && certificates::default_covers(translation, host)?)
+        let has_login = options.asks_for_credential(checks) || self.checks.enclosure.needs_https();
+        Ok(has_login && certificates::default_covers(translation, host)?)
     }
 
     fn has_own_tls(&self, translation: &mut Translation, host: &str, options: &Options) -> Result<bool> {
@@ -149,11 +152,10 @@ impl Planner<'_> {
         };
 
         let mut backend = resolved.errors.as_deref();
-        if backend.is_none() && resolved.fallback.is_some() {
-            let defaults = DEFAULT_OPTIONS.first_shared(translation, ())?;
-            if defaults.is_some_and(|defaults| defaults.fallback_service == main.options.fallback_service) {
-                backend = resolved.fallback.as_deref();
-            }
+        if let Some(service) = main.options.fallback_service.as_ref().filter(|_| backend.is_none())
+            && platform::has_value(translation, self.hosts.namespace, "fallback-service", service)?
+        {
+            backend = resolved.fallback.as_deref();
         }
 
         Ok(Target {
