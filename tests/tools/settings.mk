@@ -16,6 +16,10 @@ CARGO ?= cargo
 # The plugins that the binary embeds, and the modules and tools that the tests use.
 PLUGINS := $(CARGO_TARGET_DIR)/builtin
 GUESTS := $(CARGO_TARGET_DIR)/guests
+# TEST_HAPROXY is a binary that the tests run in place of the newest installed version.
+ifdef TEST_HAPROXY
+override HAPTIC_HAPROXY_DIR := $(HAPTIC_CACHE)/haproxy-substitute/bin
+endif
 HAPTIC_HAPROXY_DIR ?= $(HAPTIC_CACHE)/haproxy/bin
 HAPTIC_REGISTRY_TOOLS_DIR ?= $(HAPTIC_CACHE)/go/bin
 export HAPTIC_CACHE CARGO_TARGET_DIR HAPTIC_HAPROXY_DIR HAPTIC_REGISTRY_TOOLS_DIR

@@ -13,9 +13,16 @@ CLUSTER_IMAGES := $(HAPTIC_CACHE)/cluster-images
 
 .PHONY: cluster-images
 cluster-images: build-tests ## Build the images of `make images` with the debug binary, for the test cluster
+ifdef TEST_HAPROXY
+	mkdir -p $(CLUSTER_IMAGES) && strip -o $(CLUSTER_IMAGES)/haptic $(DEBUG)
+	host/haptic/packaging/images.sh $(CLUSTER_IMAGES)/haptic $(HAPTIC_CACHE)/haproxy-substitute $(CLUSTER_IMAGES)
+	@# The next run without the variable builds them again.
+	@touch --date=@0 $(CLUSTER_IMAGES)/images/index.json
+else
 	@if [ ! $(CLUSTER_IMAGES)/images/index.json -nt $(DEBUG) ]; then \
 	  mkdir -p $(CLUSTER_IMAGES) && strip -o $(CLUSTER_IMAGES)/haptic $(DEBUG) && \
 	  $(MAKE) images BINARY=$(CLUSTER_IMAGES)/haptic OUT=$(CLUSTER_IMAGES); fi
+endif
 
 .PHONY: build-tests
 build-tests: toolchain announce-test plugins guests
@@ -60,7 +67,7 @@ test-long: ## Run every test, on every HAProxy version and at full length (needs
 	@echo "the seed of this run is HAPTIC_SEED=$(HAPTIC_SEED)"
 	HAPTIC_LONG_TESTS=1 $(MAKE) test test-proxy test-cluster test-tools
 	$(CARGO) test --doc
-	$(MAKE) test-soak test-cluster-tool test-recipes test-addons test-applications test-logins test-upgrade test-install test-images
+	$(MAKE) test-soak test-cluster-tool test-recipes test-addons test-applications test-logins test-upgrade test-install test-images test-next-haproxy
 
 # Nothing runs beside the soak, because its load leaves other tests too little CPU time for their timeouts.
 .PHONY: test-soak
@@ -104,6 +111,17 @@ HAPROXY_VERSION ?= 3.4
 .PHONY: conformance
 conformance: cluster-prerequisites haproxies cluster-tools helm-tools conformance-tools cluster-images ## Run the Gateway API conformance suite (needs root); TESTS and HAPROXY_VERSION select
 	HAPROXY_VERSION=$(HAPROXY_VERSION) tests/tools/conformance.sh run $(TESTS)
+
+# The package has a directory of its own, because haptic would otherwise prefer it in every test.
+NEXT_HAPROXY := $(or $(TEST_HAPROXY),$(HAPTIC_CACHE)/haproxy-next/bin/haproxy-3.5)
+
+.PHONY: test-next-haproxy
+test-next-haproxy: ## Run test-proxy and the conformance suite on Debian's HAProxy 3.5, or on the binary TEST_HAPROXY (needs root)
+	@if [ -n "$(TEST_HAPROXY)" ] || HAPROXY_VERSIONS=3.5 tests/tools/install/haproxies.sh $(HAPTIC_CACHE)/haproxy-next; then \
+	  $(MAKE) test-proxy conformance TEST_HAPROXY=$(NEXT_HAPROXY); \
+	else \
+	  echo "SKIPPED: Debian has no HAProxy 3.5, and TEST_HAPROXY is not set"; \
+	fi
 
 .PHONY: test-install
 test-install: $(call programs,test-install) build-tests ## Try `cargo install --git` on the last commit, and check that the plugins are reproducible

@@ -15,11 +15,16 @@ version=$(source_version)
 check_binary "$haptic"
 
 minors=(3.0 3.2 3.4)
+secure_releases=$(dirname "${BASH_SOURCE[0]}")/../../shared/haproxy/src/secure-releases.txt
 declare -A packaged
 for minor in "${minors[@]}"; do
   [ -d "$haproxies/$minor/records" ] ||
     fail "$haproxies has no HAProxy $minor with the records of its packages: run make images, which installs it"
   packaged[$minor]=$(sed -n 's/^haproxy \([^ ]*\) .*/\1/p' "$haproxies/$minor/packages")
+  secure=$(grep "^${minor/./\\.}\\." "$secure_releases" || true)
+  if [ -n "$secure" ] && [ "$(printf '%s\n' "$secure" "${packaged[$minor]}" | sort -V | sed -n 1p)" != "$secure" ]; then
+    echo "warning: HAProxy ${packaged[$minor]} lacks the security fixes of $secure: build again once Debian has them" >&2
+  fi
 done
 
 need buildah buildah

@@ -152,7 +152,7 @@ impl fmt::Debug for Section<'_> {
 // === impl SectionKind ===
 
 impl SectionKind {
-    /// The words that start a section, up to HAProxy 3.4.
+    /// The words that start a section, up to HAProxy 3.5.
     pub const KEYWORDS: &[&str] = &[
         "backend",
         "frontend",
@@ -166,6 +166,7 @@ impl SectionKind {
         "haterm",
         "healthcheck",
         "http-errors",
+        "http-hardening",
         "log-forward",
         "log-profile",
         "mailers",

@@ -2,7 +2,12 @@
 
 .PHONY: haproxies
 haproxies: ## Install HAProxy 3.0, 3.2 and 3.4 side by side for the tests
+ifdef TEST_HAPROXY
+	tests/tools/install/haproxies.sh $(HAPTIC_CACHE)/haproxy
+	tests/tools/install/substitute-haproxy.sh $(TEST_HAPROXY) $(HAPTIC_CACHE)/haproxy $(HAPTIC_CACHE)/haproxy-substitute
+else
 	tests/tools/install/haproxies.sh $(patsubst %/bin,%,$(HAPTIC_HAPROXY_DIR))
+endif
 
 .PHONY: registry-tools
 registry-tools: ## Install an OCI registry and cosign for the tests

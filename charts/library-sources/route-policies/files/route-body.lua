@@ -34,7 +34,11 @@ function BodyLimit:http_payload(txn, message)
   if message:is_resp() then return end
   self.remaining = self.remaining - (message:body() or ""):len()
   if self.remaining >= 0 then return end
-  if self.action == "abort" then txn:done(txn:reply({ status = 413 })) else txn:set_var("txn.too_large", 1) end
+  if self.action ~= "abort" then return txn:set_var("txn.too_large", 1) end
+  -- HAProxy calls this again after a reply. A second reply crashes 3.5, and the excess must not be forwarded.
+  if self.has_replied then return 0 end
+  self.has_replied = true
+  txn:done(txn:reply({ status = 413 }))
 end
 
 core.register_filter("limit_body", BodyLimit, function(prototype, arguments)

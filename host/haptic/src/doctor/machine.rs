@@ -8,7 +8,7 @@ use haptic_command::{
 use haptic_haproxy::{
     config_check::{Cancellation, ConfigCheckVerdict, Enforcement},
     engine, engine_probe,
-    version::{DYNAMIC_BACKENDS, HaproxyBinary, PREFERRED},
+    version::{DYNAMIC_BACKENDS, HaproxyBinary, NEWEST_TESTED, PREFERRED},
 };
 use haptic_model::{CONFIG_PATH, File, FileKind, FilePath, FileSet};
 use haptic_plugin_host::PluginSettings;
@@ -48,7 +48,10 @@ pub(super) fn check(haproxy: &HaproxyChoice, report: &mut Report) {
 
 fn check_haproxy(binary: &HaproxyBinary, report: &mut Report) {
     let found = format!("version {} at {}", binary.version, binary.path.display());
-    if binary.minor >= DYNAMIC_BACKENDS {
+    if binary.minor > NEWEST_TESTED {
+        let next_step = format!("use HAProxy {NEWEST_TESTED} or older in production, or upgrade haptic");
+        report.warn("HAProxy", format!("{found} is newer than any that haptic is tested with"), next_step);
+    } else if binary.minor >= DYNAMIC_BACKENDS {
         report.ok("HAProxy", found);
     } else if binary.minor < PREFERRED {
         let next_step = format!("install HAProxy {PREFERRED} or newer, unless you have your own haproxy.cfg");
@@ -61,6 +64,12 @@ fn check_haproxy(binary: &HaproxyBinary, report: &mut Report) {
         let next_step = format!("install HAProxy {DYNAMIC_BACKENDS} or newer to add backends without a reload");
         report.warn("HAProxy", format!("{found} reloads for every new backend"), next_step);
     }
+    if let Some(release) = binary.missing_security_release() {
+        let message = format!("HAProxy {} lacks fixes for request smuggling and for bypasses of rules", binary.version);
+        let next_step = format!("install HAProxy {release} or newer, unless your distribution has backported them");
+        report.warn("security", message, next_step);
+    }
+
     let features = match binary.features() {
         Ok(features) => features,
         Err(error) => return report.fail("features", error.to_string(), "reinstall HAProxy"),

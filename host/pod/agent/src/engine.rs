@@ -33,6 +33,7 @@ use haptic_haproxy::{
     inspect::Inspector,
     process::{Exit, Launch, Master, ProcessIdentity, Running},
     runtime::{Deletion, OldWorker, RuntimeClient},
+    version::NEWEST_TESTED,
 };
 use haptic_model::{GuardChanges, PlanId};
 use haptic_util::{AtomicFile, Backoff, ErrorChain};
@@ -163,6 +164,10 @@ impl AgentTask {
         let record = record_file.read()?.unwrap_or_default();
         let mut tree = Tree::open(&config.base_dir)?;
         tree.sweep_backups(&record)?;
+        if config.haproxy.minor > NEWEST_TESTED {
+            let version = &config.haproxy.version;
+            tracing::warn!("HAProxy {version} is newer than {NEWEST_TESTED}, the newest that haptic is tested with");
+        }
         let sizing = Sizing::detect(config.limits);
         info!(
             memory_limit = sizing.limits.memory_bytes,

@@ -16,6 +16,12 @@ pub const OLDEST: MinorVersion = MinorVersion { major: 3, minor: 0 };
 pub const PREFERRED: MinorVersion = MinorVersion { major: 3, minor: 2 };
 /// The first HAProxy version that can add backends at run time.
 pub const DYNAMIC_BACKENDS: MinorVersion = MinorVersion { major: 3, minor: 4 };
+/// The newest HAProxy that the tests have run on.
+pub const NEWEST_TESTED: MinorVersion = MinorVersion { major: 3, minor: 5 };
+
+/// Each branch's first release with the fixes for request smuggling, and for bypasses of rules and client certificates.
+/// `make images` reads the file too.
+const SECURE_RELEASES: &str = include_str!("secure-releases.txt");
 
 const HOW_TO_INSTALL: &str = "install 3.2 or newer as `haptic docs binary#haproxy` shows, or specify it with --haproxy";
 
@@ -90,6 +96,20 @@ impl HaproxyBinary {
             version,
             minor,
         })
+    }
+
+    /// Returns the release of its branch that has known security fixes, if the binary is older.
+    pub fn missing_security_release(&self) -> Option<&'static str> {
+        let branch = format!("{}.", self.minor);
+        let patch = |version: &str| -> Option<u32> {
+            let rest = version.strip_prefix(&branch)?;
+            rest.split(['-', '+', '~']).next()?.parse().ok()
+        };
+        // A development version has no number, and precedes its branch's releases.
+        let own = patch(&self.version).unwrap_or(0);
+        SECURE_RELEASES
+            .lines()
+            .find(|release| patch(release).is_some_and(|secure| own < secure))
     }
 
     /// Returns the names of the optional features that the binary was built with, such as `QUIC`.
@@ -186,6 +206,22 @@ mod tests {
             Some(("3.5-dev1-abc".to_owned(), 3, 5))
         );
         assert_eq!(parsed("nginx version: nginx/1.2"), None);
+    }
+
+    #[test]
+    fn a_release_before_the_security_fixes_of_its_branch_is_reported() {
+        for (version, expected) in [
+            ("3.4.7-1", Some("3.4.10")),
+            ("3.4-dev3", Some("3.4.10")),
+            ("3.4.10-1+deb14u1", None),
+            ("3.2.28", Some("3.2.29")),
+            ("3.5.0", None),
+        ] {
+            let (version, minor) = parse_version(&format!("HAProxy version {version}")).expect("a version");
+            let path = PathBuf::new();
+            let binary = HaproxyBinary { path, version, minor };
+            assert_eq!(binary.missing_security_release(), expected, "{}", binary.version);
+        }
     }
 
     #[test]

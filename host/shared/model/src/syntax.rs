@@ -32,7 +32,7 @@ pub fn keyword(line: &str) -> &str {
         .unwrap_or_default()
 }
 
-/// Returns whether a keyword starts a section, as of HAProxy 3.4.
+/// Returns whether a keyword starts a section, as of HAProxy 3.5.
 pub fn is_section(keyword: &str) -> bool {
     matches!(
         keyword,
@@ -46,6 +46,7 @@ pub fn is_section(keyword: &str) -> bool {
             | "global"
             | "healthcheck"
             | "http-errors"
+            | "http-hardening"
             | "listen"
             | "log-forward"
             | "log-profile"

@@ -10,6 +10,7 @@ mod listeners;
 mod plain_route;
 mod policy_cost;
 mod reasons;
+mod remote_clients;
 mod responses;
 mod settings;
 mod tcp;

@@ -158,6 +158,7 @@ impl<'a> Linter<'a> {
                 && !path.contains("/run/haptic/")
         };
         match syntax::texts(&syntax::words(line))[..] {
+            ["chroot", "/"] => {}
             [keyword @ ("chroot" | "user" | "group" | "uid" | "gid"), ..] => {
                 let message =
                     format!("`{keyword}` needs root, so HAProxy does not start with it in an unprivileged pod");

@@ -26,7 +26,7 @@ const LOAD_WAIT: Duration = Duration::from_secs(10);
 const REPEAT_TIMEOUT: Duration = Duration::from_mins(1);
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
 const CONFINED: &str = "HAProxy cannot reach the request host, because it runs as another user or in a chroot; \
-    remove `user`, `uid` and `chroot` from `global`";
+    remove `user` and `uid` from `global`, and any `chroot` but `chroot /`";
 
 /// The engine's state of the checks.
 #[derive(Default)]

@@ -29,8 +29,8 @@ pub const OWN_PORTS_VARIABLE: &str = "HAPTIC_OWN_PORTS";
 /// The environment variable that exists if HAProxy may switch to another user, which it cannot in a pod.
 pub const USER_SWITCH_VARIABLE: &str = "HAPTIC_CAN_SWITCH_USER";
 
-/// Global keywords with which the worker may lose access to the agent's sockets.
-const CONFINING_KEYWORDS: [&str; 3] = ["chroot", "uid", "user"];
+/// From 3.5 on, a worker without this line enters an empty directory, from which it cannot reach the agent's sockets.
+const KEEP_ROOT: [&str; 3] = [".if version_atleast(3.5)", "chroot /", ".endif"];
 /// Global keywords with which `haproxy.cfg` decides the number of connections itself.
 const CONNECTION_KEYWORDS: [&str; 3] = ["maxconn", "fd-hard-limit", "ulimit-n"];
 /// Global keywords with which `haproxy.cfg` decides the number of threads itself, or depends on HAProxy's choice.
@@ -82,8 +82,7 @@ impl ProcessSettings {
     /// Returns the content of `agent.cfg` for use with `config`, the content of `haproxy.cfg`.
     pub(crate) fn render(&self, socket: &Path, config: &str) -> String {
         let keywords = global_keywords(config);
-        let is_confined = keywords.iter().any(|keyword| CONFINING_KEYWORDS.contains(keyword));
-        let password_socket = self.password_socket.as_ref().filter(|_| !is_confined);
+        let password_socket = self.password_socket.as_ref().filter(|_| !is_confined(config));
         let mut ports = ports::listening(config, |name| std::env::var(name).ok());
         ports.extend(&self.agent_ports);
         let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
@@ -136,6 +135,9 @@ impl ProcessSettings {
         if self.draining {
             lines.push(format!("set-var {DRAINING_VARIABLE} bool(true)"));
         }
+        if !keywords.contains(&"chroot") {
+            lines.extend(KEEP_ROOT.map(str::to_owned));
+        }
         // HAProxy keeps the first `maxconn` and reports the second in an alert, so a default cannot be overridden.
         if !keywords.iter().any(|keyword| CONNECTION_KEYWORDS.contains(keyword)) {
             lines.push(format!("maxconn {}", self.max_connections));
@@ -176,6 +178,16 @@ fn assign(name: &str, value: Option<String>) -> String {
     )
 }
 
+/// Returns whether the worker may lose access to the agent's sockets.
+fn is_confined(config: &str) -> bool {
+    let mut lines = syntax::lines_in_sections(config).filter(|(section, _)| *section == "global");
+    lines.any(|(_, line)| match syntax::texts(&syntax::words(line))[..] {
+        ["chroot", directory] => directory != "/",
+        ["uid" | "user", ..] => true,
+        _ => false,
+    })
+}
+
 /// Returns the first word of each line in the `global` sections.
 fn global_keywords(config: &str) -> Vec<&str> {
     let lines = syntax::lines_in_sections(config).filter(|(section, _)| *section == "global");
@@ -188,6 +200,13 @@ fn global_keywords(config: &str) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_another_root_or_user_confines() {
+        for (line, expected) in [("chroot /", false), ("chroot auto", true), ("user haproxy", true)] {
+            assert_eq!(is_confined(&format!("global\n  {line}\n")), expected, "{line}");
+        }
+    }
 
     #[test]
     fn finds_keywords_in_every_global_section_and_nowhere_else() {
