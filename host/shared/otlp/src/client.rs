@@ -4,6 +4,10 @@
 
 use std::{
     fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, SystemTime},
 };
 
@@ -15,7 +19,7 @@ use parking_lot::Mutex;
 use reqwest::{Client, StatusCode, header};
 use tokio::time::{Instant, sleep_until};
 
-use crate::{Endpoint, SetupError};
+use crate::{Endpoint, SetupError, rejection::Rejection};
 
 /// Timeout for one request, including its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,11 +27,15 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAYS: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
 /// The cap on `Retry-After`.
 const MAX_RETRY_AFTER: Duration = Duration::from_mins(1);
+/// A successful response has at most a count and a message.
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 pub(crate) struct RetryingClient {
     client: Client,
     endpoint: Endpoint,
     backoff: Mutex<Backoff>,
+    /// The spans that the receiver has rejected in successful responses. The exporter takes the count.
+    rejected: Arc<AtomicU64>,
 }
 
 struct Backoff {
@@ -48,7 +56,7 @@ struct ExportFailure {
 // === impl RetryingClient ===
 
 impl RetryingClient {
-    pub(crate) fn new(endpoint: Endpoint) -> Result<Self, SetupError> {
+    pub(crate) fn new(endpoint: Endpoint, rejected: Arc<AtomicU64>) -> Result<Self, SetupError> {
         let builder = || client_builder().timeout(REQUEST_TIMEOUT);
         let client = match builder().build() {
             // Plain HTTP also works in an image without CA certificates.
@@ -63,10 +71,11 @@ impl RetryingClient {
             client: client.map_err(SetupError::Client)?,
             endpoint,
             backoff,
+            rejected,
         })
     }
 
-    async fn post(&self, request: &Request<Bytes>) -> Result<(), ExportFailure> {
+    async fn post(&self, request: &Request<Bytes>) -> Result<Option<Rejection>, ExportFailure> {
         let post = self
             .client
             .post(self.endpoint.url.clone())
@@ -82,7 +91,7 @@ impl RetryingClient {
             })?;
         let status = response.status();
         if status.is_success() {
-            return Ok(());
+            return Ok(Rejection::from_body(&read_start(response).await, self.endpoint.protocol));
         }
         let retry_after = response
             .headers()
@@ -104,17 +113,24 @@ impl HttpClient for RetryingClient {
             sleep_until(not_before).await;
             let result = self.post(&request).await;
             let mut backoff = self.backoff.lock();
-            let was_failing = std::mem::replace(&mut backoff.failing, result.is_err());
-            let Err(failure) = result else {
-                return Ok(Response::default());
+            let problem = match &result {
+                Ok(rejection) => rejection.as_ref().map(|rejection| &rejection.message),
+                Err(failure) => Some(&failure.message),
             };
-            if !was_failing {
+            let was_failing = std::mem::replace(&mut backoff.failing, problem.is_some());
+            if let Some(error) = problem.filter(|_| !was_failing) {
                 let setting = self.endpoint.setting;
-                tracing::warn!(
-                    error = failure.message,
-                    "failed to export traces; check the receiver at {setting}"
-                );
+                tracing::warn!(error, "failed to export traces; check the receiver at {setting}");
             }
+
+            let failure = match result {
+                Ok(rejection) => {
+                    let spans = rejection.map_or(0, |rejection| rejection.spans);
+                    self.rejected.store(spans, Ordering::Relaxed);
+                    return Ok(Response::default());
+                }
+                Err(failure) => failure,
+            };
             if !failure.retryable {
                 break;
             }
@@ -128,6 +144,17 @@ impl fmt::Debug for RetryingClient {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("RetryingClient").finish_non_exhaustive()
     }
+}
+
+/// Returns the start of a body, or what has arrived before an error.
+async fn read_start(mut response: reqwest::Response) -> Vec<u8> {
+    let mut body = Vec::new();
+    while body.len() < MAX_RESPONSE_BYTES
+        && let Ok(Some(chunk)) = response.chunk().await
+    {
+        body.extend_from_slice(&chunk);
+    }
+    body
 }
 
 /// Returns true for the only statuses that the OTLP specification allows a client to retry.

@@ -1,6 +1,13 @@
 //! Exports queued spans in batches.
 
-use std::{env, time::Duration};
+use std::{
+    env,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use opentelemetry::{InstrumentationScope, KeyValue};
 use opentelemetry_otlp::{RetryPolicy, SpanExporter, WithExportConfig as _, WithHttpConfig as _};
@@ -23,6 +30,8 @@ pub struct Exporter {
     otlp: SpanExporter,
     queue: mpsc::Receiver<Vec<Span>>,
     counts: SpanCounts,
+    /// The spans of the last batch that the receiver has rejected.
+    rejected: Arc<AtomicU64>,
 }
 
 /// The origin of spans. `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` take precedence.
@@ -42,6 +51,7 @@ impl Exporter {
         capacity: usize,
         counts: SpanCounts,
     ) -> Result<(SpanQueue, Self), SetupError> {
+        let rejected = Arc::new(AtomicU64::new(0));
         let mut otlp = SpanExporter::builder()
             .with_http()
             // Only the client has the complete URL, so that no error can quote a password.
@@ -49,12 +59,13 @@ impl Exporter {
             .with_protocol(endpoint.protocol)
             .with_headers([("User-Agent".to_owned(), format!("haptic/{VERSION}"))].into())
             .with_retry_policy(RetryPolicy::disabled())
-            .with_http_client(RetryingClient::new(endpoint)?)
+            .with_http_client(RetryingClient::new(endpoint, Arc::clone(&rejected))?)
             .build()
             .map_err(SetupError::Exporter)?;
         otlp.set_resource(&service.resource());
         let (sender, queue) = SpanQueue::new(capacity, counts.clone());
-        Ok((sender, Self { otlp, queue, counts }))
+        let exporter = Self { otlp, queue, counts, rejected };
+        Ok((sender, exporter))
     }
 
     /// Exports spans until `shutdown` is cancelled, then flushes the queue with a short timeout.
@@ -88,12 +99,12 @@ impl Exporter {
             let spans: Vec<_> = batch.drain(..).flatten().map(|span| span.into_data(&scope)).collect();
             let count = spans.len() as u64;
             // The client has logged the cause of a failure.
-            let result = if self.otlp.export(spans).await.is_ok() {
-                &self.counts.sent
-            } else {
-                &self.counts.failed
+            let failed = match self.otlp.export(spans).await {
+                Ok(()) => self.rejected.load(Ordering::Relaxed).min(count),
+                Err(_) => count,
             };
-            result.inc_by(count);
+            self.counts.failed.inc_by(failed);
+            self.counts.sent.inc_by(count - failed);
             if entries < BATCH_ENTRIES {
                 shutdown.run_until_cancelled(sleep(BATCH_INTERVAL)).await;
             }

@@ -13,6 +13,7 @@ mod client;
 mod endpoint;
 mod exporter;
 mod queue;
+mod rejection;
 mod span;
 
 pub use endpoint::{Endpoint, SetupError};

@@ -185,3 +185,25 @@ fn invalid_endpoint_error_omits_password() {
         Err(SetupError::Url { .. })
     ));
 }
+
+#[tokio::test]
+async fn spans_that_a_successful_response_rejects_count_as_failed() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let counts = SpanCounts::default();
+    let endpoint = json(&listener.local_addr().unwrap().to_string());
+    let (queue, exporter) = Exporter::new(endpoint, SERVICE, 1, counts.clone()).unwrap();
+    queue.push(vec![span(), span(), span()]);
+    drop(queue);
+
+    let receive = async {
+        let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+        stream.read_line(&mut String::new()).await.unwrap();
+        let body = r#"{"partialSuccess": {"rejectedSpans": "1", "errorMessage": "the quota is used up"}}"#;
+        let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        stream.write_all(response.as_bytes()).await.unwrap();
+        stream
+    };
+    tokio::join!(receive, exporter.run(CancellationToken::new()));
+
+    assert_eq!([counts.sent.get(), counts.failed.get()], [2, 1]);
+}

@@ -385,6 +385,8 @@ impl Client {
         match (status, tokens.text("error").map(|code| haptic_util::truncate(code, 40))) {
             // An overloaded provider has not rejected the grant, whatever its body says.
             (429 | 502.., _) => Err(CheckError::Unavailable(unexpected).into()),
+            // Keycloak sends 500 for any exception, and Dex for a lost session, which a new login repairs.
+            (500.., Some(code)) => Err(token_endpoint_error(&code)),
             (_, Some(code)) if INCONCLUSIVE_ERRORS.contains(&&*code) => Err(token_endpoint_error(&code)),
             (_, Some(code)) => Err(LoginError::Rejected(code)),
             (200, None) if tokens.text("access_token").or(tokens.text("id_token")).is_some() => Ok(tokens),
@@ -489,7 +491,7 @@ impl Client {
         Ok(())
     }
 
-    /// Returns no claims if the provider has no UserInfo, or if the operator does not allow its URL.
+    /// Returns no claims if the provider has no UserInfo or rejects the token, or if the operator does not allow its URL.
     async fn user_info(&self, access_token: &str, known: &Claims) -> Result<Claims, LoginError> {
         let metadata = &self.provider.snapshot().await?.metadata;
         let http = &self.provider.source.http;
@@ -510,6 +512,8 @@ impl Client {
         let Response { status, body, .. } = http.send("GET", url.as_str(), &headers, Vec::new()).await?;
         match status {
             200 => {}
+            // Entra ID and AD FS reject an access token that is meant for another API.
+            401 | 403 => return Ok(Claims::new()),
             429 | 500.. => return Err(CheckError::Unavailable(format!("UserInfo returned HTTP {status}")).into()),
             _ => return Err(failed(&format!("returned HTTP {status}"))),
         }

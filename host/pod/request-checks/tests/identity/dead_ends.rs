@@ -286,3 +286,44 @@ async fn a_claim_that_the_login_did_not_look_for_begins_one_new_login() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_session_outlasts_an_internal_error_of_the_provider() {
+    let (provider, oidc, browser) = logged_in(&json!({}), |provider| provider.tokens = json!({ "expires_in": 1 })).await;
+    let refresh_token = {
+        let mut behaviour = provider.behaviour();
+        behaviour.error = Some("unknown_error");
+        behaviour.error_status = Some(StatusCode::INTERNAL_SERVER_ERROR);
+        behaviour.tokens = json!({});
+        behaviour.refresh_token.take()
+    };
+    let form = CheckRequest {
+        method: "POST".to_owned(),
+        ..browser.request("/form")
+    };
+    let changes_from = async |known: u16| {
+        let next = async || Some(status(&decide(&oidc, &form).await)).filter(|status| *status != known);
+        eventually(next).await
+    };
+
+    assert_eq!(changes_from(0).await, 503);
+    provider.behaviour().refresh_token = refresh_token;
+    assert_eq!(changes_from(503).await, 0);
+}
+
+#[tokio::test]
+async fn an_optional_claim_is_missing_if_user_info_rejects_the_token() {
+    let provider = Provider::start().await;
+    provider.behaviour().user_info = json!(false);
+
+    for (settings, expected) in [
+        (json!({ "claim_headers": [["x-roles", "roles"]] }), 0),
+        (json!({ "required_claims": [["roles", "admin"]] }), 403),
+    ] {
+        let oidc = load(&policy(&provider.url, &settings)).unwrap();
+        let mut browser = Browser::default();
+        browser.log_in(&provider, &oidc).await;
+
+        assert_eq!(browser.status(&oidc, "/").await, expected, "{settings}");
+    }
+}

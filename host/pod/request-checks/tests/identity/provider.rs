@@ -42,7 +42,7 @@ pub(crate) struct Behaviour {
     /// The status of that error, instead of 400.
     pub(crate) error_status: Option<StatusCode>,
     /// The response of the UserInfo endpoint. With null, discovery names none. With `{}`, it is overloaded.
-    /// A text is a signed response.
+    /// A text is a signed response, and with `false` it rejects the token.
     pub(crate) user_info: Value,
     /// Signs ID tokens with HS256 instead of a key.
     pub(crate) hmac_secret: Option<&'static str>,
@@ -146,6 +146,7 @@ impl Behaviour {
                 Json(merged(metadata, &self.metadata)).into_response()
             }
             "/user" if self.user_info == json!({}) => StatusCode::TOO_MANY_REQUESTS.into_response(),
+            "/user" if self.user_info == false => StatusCode::UNAUTHORIZED.into_response(),
             "/user" if self.authorization.starts_with("Bearer access-") => match &self.user_info {
                 Value::String(signed) => signed.clone().into_response(),
                 plain => Json(plain).into_response(),
