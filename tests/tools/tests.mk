@@ -79,7 +79,7 @@ test-recipes: $(call programs,test-recipes) build-tests ## Run docs/recipes in a
 	RECIPES="$(RECIPES)" $(RUN_TESTS) --show-output --layer $@ $(if $(RECIPES),--filter recipes::) $(SELECTION)
 
 .PHONY: test-addons
-test-addons: $(call programs,test-addons) build-tests ## Install haptic with Flux, and enforce its NetworkPolicies with kube-router (needs root)
+test-addons: $(call programs,test-addons) build-tests ## Install haptic with Argo CD and Flux, and enforce its NetworkPolicies with kube-router (needs root)
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-applications

@@ -50,6 +50,7 @@ impl Explainer<'_> {
             .owners
             .as_ref()
             .map_or_default(|owners| owners.objects_with_output());
+        explained.extend(&self.rendered.declarations.accepted);
         explained.extend(findings.iter().map(|(object, _)| *object));
 
         let notes = findings.into_iter().take(MAX_NOTES).map(|(object, finding)| Note {

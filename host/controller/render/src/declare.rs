@@ -21,6 +21,8 @@ pub(crate) struct Declared {
     objects: Vec<ObjectClaim>,
     /// The keys of the units whose earlier objects must not be pruned.
     kept: Vec<Arc<str>>,
+    /// Whether the unit's object is served, even without a line of its own.
+    pub(crate) is_accepted: bool,
     /// The reason, if the unit is skipped.
     failure: Option<Box<Finding>>,
 }
@@ -76,6 +78,7 @@ impl Declared {
         self.statuses.extend_from_slice(&other.statuses);
         self.objects.extend_from_slice(&other.objects);
         self.kept.extend_from_slice(&other.kept);
+        self.is_accepted |= other.is_accepted;
     }
 
     pub(crate) fn checkpoint(&self) -> Checkpoint {
@@ -108,6 +111,7 @@ impl Declared {
                 .collect(),
             objects: Vec::new(),
             kept: declared.map_or_default(|declared| declared.kept.clone()),
+            is_accepted: false,
             failure: Some(Box::new(finding.clone())),
         })
     }
@@ -116,6 +120,7 @@ impl Declared {
     pub(crate) fn with_objects_from(&self, kept: Option<&Self>) -> Arc<Self> {
         Arc::new(Self {
             objects: kept.map_or_default(|kept| kept.objects.clone()),
+            is_accepted: kept.is_some_and(|kept| kept.is_accepted),
             ..self.clone()
         })
     }

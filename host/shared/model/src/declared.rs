@@ -15,6 +15,8 @@ pub struct Declarations {
     pub objects: OrdMap<ObjectKey, Arc<DeclaredObject>>,
     /// The keys of the units that are skipped as a whole. The objects that they declared earlier must not be pruned.
     pub skipped_units: imbl::OrdSet<Arc<str>>,
+    /// The objects that are served although they may write no line of their own, such as a canary.
+    pub accepted: imbl::OrdSet<ObjectRef>,
 }
 
 /// An object of a watched or owned resource. The namespace is empty for cluster-scoped objects.

@@ -129,6 +129,9 @@ pub trait Outputs {
     /// Protects the objects that the unit of this snippet has declared for the item.
     fn keep_resources(&mut self, snippet: &str) -> HostResult<()>;
 
+    /// Adds the item to [`Declarations::accepted`](crate::Declarations::accepted). Only one unit may do so for it.
+    fn accept(&mut self) -> HostResult<()>;
+
     fn warn(&mut self, notice: &Notice) -> HostResult<()>;
 
     /// Fails the unit, or the innermost part.

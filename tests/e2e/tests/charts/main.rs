@@ -5,6 +5,7 @@
 //! of another case the lines that differ from them. Set `HAPTIC_BLESS=1` to update the golden files.
 
 mod access;
+mod argo;
 mod audit;
 mod cases;
 mod cert_manager;

@@ -216,7 +216,10 @@ impl DeclarationIndex {
         if self.by_unit.get(unit) == claimant.as_ref() {
             return;
         }
-        if let Some(Claimant { declared, .. }) = self.by_unit.remove(unit) {
+        if let Some(Claimant { declared, object, .. }) = self.by_unit.remove(unit) {
+            if let Some(object) = object.filter(|_| declared.is_accepted) {
+                self.declarations.accepted.remove(&object);
+            }
             for key in declared.statuses.iter().map(|claim| &claim.key) {
                 withdraw(&mut self.status_claimants, key, unit);
                 touched.statuses.insert(key.clone());
@@ -236,6 +239,9 @@ impl DeclarationIndex {
             }
         }
         let Some(claimant) = claimant else { return };
+        if claimant.declared.is_accepted {
+            self.declarations.accepted.extend(claimant.object.clone());
+        }
         for key in claimant.declared.statuses.iter().map(|claim| &claim.key) {
             self.status_claimants
                 .entry(key.clone())

@@ -154,7 +154,7 @@ impl AddressPass {
         let snapshot = &render.snapshot;
         let reporting = self.compiled.get().reporting.clone();
         let lists = &reporting.address_lists;
-        let toggled = self.served.update(&render.output.rendered.sources);
+        let toggled = self.served.update(&render.output.rendered);
         // An object that leaves one watch may stay in another of the same resource.
         let are_disjoint = lists.iter().map(|list| &list.resources).collect::<HashSet<_>>().len() == lists.len();
         if let Some(earlier) = self

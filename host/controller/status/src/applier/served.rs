@@ -2,26 +2,34 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use haptic_model::{ObjectRef, SourceMap};
-use imbl::ordmap::DiffItem;
+use haptic_model::{ObjectRef, Rendered, SourceMap};
+use imbl::{OrdSet, ordmap::DiffItem, ordset};
 
-/// The objects that have written lines of the rendered files.
+/// The objects that have written lines of the rendered files, or that the translator has accepted without one.
 #[derive(Default)]
 pub(super) struct ServedObjects {
     sources: Arc<SourceMap>,
     /// The number of spans that each object has in `sources`. Never zero.
     spans: HashMap<ObjectRef, isize>,
+    accepted: OrdSet<ObjectRef>,
 }
 
 impl ServedObjects {
     pub(super) fn contains(&self, object: &ObjectRef) -> bool {
-        self.spans.contains_key(object)
+        self.spans.contains_key(object) || self.accepted.contains(object)
     }
 
     /// Moves to another render, and returns the objects that have entered or left the output.
-    pub(super) fn update(&mut self, sources: &Arc<SourceMap>) -> Vec<ObjectRef> {
-        let earlier = std::mem::replace(&mut self.sources, sources.clone());
+    pub(super) fn update(&mut self, rendered: &Rendered) -> Vec<ObjectRef> {
         let mut toggled = Vec::new();
+        for difference in self.accepted.diff(&rendered.declarations.accepted) {
+            let (ordset::DiffItem::Add(object) | ordset::DiffItem::Remove(object)) = difference;
+            toggled.push(object.clone());
+        }
+        self.accepted.clone_from(&rendered.declarations.accepted);
+
+        let sources = &rendered.sources;
+        let earlier = std::mem::replace(&mut self.sources, sources.clone());
         for (object, difference) in span_differences(&earlier, sources) {
             let before = self.spans.remove(object).unwrap_or(0);
             if before + difference > 0 {

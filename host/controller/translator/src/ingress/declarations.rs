@@ -32,6 +32,7 @@ use crate::{
 pub(crate) fn declare(translation: &mut Translation, Ingress { metadata, spec }: Ingress) -> Result<()> {
     let isolation = Isolation::read(translation)?;
     let mut spec = Spec::read(spec)?;
+    let has_no_paths = spec.paths().next().is_none();
     let mut foreign = ForeignNames::default();
     if isolation != Isolation::Off {
         foreign = ForeignNames::read(translation, &metadata, &spec)?;
@@ -136,5 +137,12 @@ pub(crate) fn declare(translation: &mut Translation, Ingress { metadata, spec }:
         &BackendRules::for_backend(&applied.backend, applied.haproxy),
     )?;
     routes.declare(translation)?;
-    tls::declare(translation, metadata, spec, &certificates, &extra_hosts, &applied)
+    tls::declare(translation, metadata, spec, &certificates, &extra_hosts, &applied)?;
+
+    // Any other Ingress is served if one of its lines is.
+    let keeps_paths = spec.paths().next().is_some();
+    if (applied.is_canary && keeps_paths) || (has_no_paths && !spec.has_default_backend()) {
+        translation.host.accept()?;
+    }
+    Ok(())
 }

@@ -397,7 +397,7 @@ fn input_versions<'a>(objects: impl IntoIterator<Item = &'a Arc<RawObject>>) -> 
     ConfigInputs(objects.into_iter().map(version).collect())
 }
 
-/// Compares the chart's version with the controller's. A label is current only on an object whose spec has changed, so
+/// Compares the chart's `appVersion` with the controller's version. A label is current only on an object whose spec has changed, so
 /// any other version counts.
 fn chart_release(objects: &ConfigObjects) -> Option<Ordering> {
     let numbers = |version: &str| -> Option<Vec<u64>> {
@@ -410,11 +410,10 @@ fn chart_release(objects: &ConfigObjects) -> Option<Ordering> {
     };
     let own = numbers(env!("CARGO_PKG_VERSION"))?;
     let compare = |object: &Arc<RawObject>| {
-        let chart = object.value()["metadata"]["labels"]["helm.sh/chart"]
-            .as_str()?
-            .strip_prefix("haptic-")?
-            .to_owned();
-        Some(numbers(&chart)?.cmp(&own))
+        let value = object.value();
+        let labels = &value["metadata"]["labels"];
+        labels["helm.sh/chart"].as_str()?.strip_prefix("haptic-")?;
+        Some(numbers(labels["app.kubernetes.io/version"].as_str()?)?.cmp(&own))
     };
     objects
         .configs

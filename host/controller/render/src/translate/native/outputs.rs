@@ -118,6 +118,10 @@ impl Outputs for Host<'_, '_, '_> {
         })
     }
 
+    fn accept(&mut self) -> HostResult<()> {
+        self.attempt(|_| with(|session| session.records().declared.is_accepted = true))
+    }
+
     fn warn(&mut self, notice: &Notice) -> HostResult<()> {
         self.attempt(|state| {
             let mut arguments = notice_arguments(state, notice)?;

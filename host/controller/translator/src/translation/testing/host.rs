@@ -292,6 +292,10 @@ impl Outputs for RecordingHost<'_> {
         self.record("keep_resources", json!(snippet), json!({}))
     }
 
+    fn accept(&mut self) -> HostResult<()> {
+        self.record("accept", json!(null), json!({}))
+    }
+
     fn warn(&mut self, notice: &Notice) -> HostResult<()> {
         self.record("warn", json!(notice.message), keywords(notice))
     }
