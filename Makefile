@@ -114,8 +114,9 @@ build-debug: plugins ## Build the debug binary with the built-in plugins
 	@$(RECORD_SOURCES)
 
 .PHONY: vet
-vet: build-debug ## Run go vet on the test cluster and on the Go plugins
+vet: build-debug ## Run go vet on the test tools and on the Go plugins
 	tests/tools/install/cluster.sh $(TOOLS_ROOT) vet
+	tests/tools/install/firewall.sh $(TOOLS_ROOT) vet
 	tests/tools/vet-plugins.sh $(DEBUG) $(TOOLS_ROOT)
 
 .PHONY: deny

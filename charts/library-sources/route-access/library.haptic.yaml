@@ -32,7 +32,7 @@ spec:
         required: [address, applications]
         properties:
           address:
-            description: The agent's IP address or full DNS name, with its port.
+            description: The agent's IP address or name, with its port.
             type: string
             pattern: "^(?:[A-Za-z0-9.-]{1,253}|\\[[0-9A-Fa-f:.]{2,45}\\]):[0-9]{1,5}$"
           applications:

@@ -98,6 +98,12 @@
       fix: >-
         Use [cheaper hashes](../routing/authentication.md#passwords) or external authentication. For headers, raise the setting `max_header_bytes`.
         For a list, merge or remove networks.
+    PrivateDestination:
+      cause: Requests have failed, because an ExternalName or the name in `auth-url` resolves to a private address. It ends with the first later response of a backend, or 10 minutes after the last failure.
+      fix: Have the operator [allow the name or its network](../routing/access-control.md#destinations).
+    UntrustedCertificate:
+      cause: Requests have failed, because the server of an ExternalName or of `auth-url` has no trusted certificate for its name. It ends like `PrivateDestination`.
+      fix: Correct the name, or [trust its CA](../routing/access-control.md#server-certificates).
     ReferenceNotPermitted:
       cause: An annotation or a RoutePolicy refers to an object in another namespace, or to a [private address](../routing/access-control.md#destinations).
       fix: Use an object in the same namespace, or have the operator [share it](../routing/annotations.md#other-namespaces).

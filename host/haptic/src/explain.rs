@@ -86,7 +86,7 @@ impl ExplainOptions {
             )
         } else {
             let now = WallClock::system().timestamp();
-            let traced = explained.trace(&request, now, &FaultsByBackend::new());
+            let traced = explained.trace(&request, now, &FaultsByBackend::new(), &[]);
             let trace = &traced.result.trace;
             (
                 trace.entry.is_some() || !trace.listeners.is_empty(),

@@ -76,6 +76,10 @@ cert-manager: ## Build cert-manager's controllers from its Go module
 flux: ## Build Flux's source, Helm and Kustomize controllers from their Go modules
 	tests/tools/install/flux.sh $(TOOLS_ROOT)
 
+.PHONY: firewall-tool
+firewall-tool:
+	tests/tools/install/firewall.sh $(TOOLS_ROOT)
+
 .PHONY: argocd
 argocd:
 	tests/tools/install/argocd.sh $(TOOLS_ROOT)

@@ -11,6 +11,7 @@
 //!                            └───▶ explain()   searches, /debug/explain
 //! ```
 
+mod backends;
 mod checks;
 mod document;
 mod metrics;
@@ -278,16 +279,21 @@ impl Overview {
         Some(self.0.process.read().as_ref()?.clock.timestamp())
     }
 
+    /// Returns what the pods report about objects. Only the leader knows that.
+    pub(crate) fn pod_findings(&self) -> Vec<haptic_model::Finding> {
+        let iteration = self.0.iteration.read().clone();
+        if !is_leader(iteration.as_ref()) {
+            return Vec::new();
+        }
+        self.0.record.lock().failed_checks()
+    }
+
     fn find_routes(&self, query: &str, page: usize, faults: &FaultsByBackend) -> Option<RoutePage> {
         let process = self.0.process.read().clone()?;
         let iteration = self.0.iteration.read().clone()?;
         let is_leader = is_leader(Some(&iteration));
         let (render, is_running) = self.0.record.lock().listed_render(is_leader)?;
-        let pod_findings = if is_leader {
-            self.0.record.lock().failed_checks()
-        } else {
-            Vec::new()
-        };
+        let pod_findings = self.pod_findings();
         let list = self.0.routes.get(&render, || {
             self.0.lists_built.fetch_add(1, Ordering::Relaxed);
         });
@@ -295,8 +301,16 @@ impl Overview {
             plan: &render.output.rendered.plan,
             now: process.clock.timestamp(),
             faults,
+            pod_findings: &pod_findings,
         };
-        let mut routes = RoutePage::new(&list, &render, (query, page), &pod_findings, facts);
+        let compiled = iteration.compiled.get();
+        let explainer = Explainer {
+            rendered: &render.output.rendered,
+            snapshot: &render.snapshot,
+            renderer: &compiled.pipeline.renderer,
+            sources: &compiled.sources,
+        };
+        let mut routes = RoutePage::new(&list, explainer, (query, page), facts);
         routes.deployed = is_running;
         Some(routes)
     }

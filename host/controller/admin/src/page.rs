@@ -284,9 +284,10 @@ impl Search {
         let Some(now) = overview.now() else {
             return Ok(None);
         };
+        let pod_findings = overview.pod_findings();
         Ok(overview.explain(|explained: Explainer<'_>| SearchResults {
             lines: search_line.then(|| explained.lines(&search.line)),
-            route: search_route.then(|| explained.trace(&request, now, faults)),
+            route: search_route.then(|| explained.trace(&request, now, faults, &pod_findings)),
         }))
     }
 }

@@ -73,9 +73,6 @@ pub struct ListedRoute {
     /// The backends of its authentication services.
     #[serde(skip)]
     dependencies: Vec<ListedTarget>,
-    /// The start of the paths that it can match. `None` if it matches only `path`.
-    #[serde(skip)]
-    prefix: Option<String>,
     /// Set if that is why the object has no route.
     #[serde(skip)]
     missing_class: Option<MissingClass>,
@@ -109,6 +106,9 @@ pub struct ListedTarget {
     /// Whether the route responds to all requests before they reach the backend.
     #[serde(skip)]
     pub is_bypassed: bool,
+    /// Whether a header or a cookie selects it, whatever its weight.
+    #[serde(skip)]
+    pub is_selectable: bool,
 }
 
 // === impl ListedTarget ===

@@ -13,6 +13,9 @@ const DEFAULT_CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1));
 pub struct RouteQuery {
     pub(crate) method: String,
     pub(crate) is_https: bool,
+    /// Whether the scheme was given. Otherwise a trace shows the listeners of both.
+    #[serde(default)]
+    pub(crate) has_scheme: bool,
     /// The value of the `Host` header.
     pub(crate) authority: String,
     /// The host in the form that HAProxy matches on.
@@ -43,12 +46,14 @@ impl RouteQuery {
     pub fn new(host: &str, path: &str) -> Self {
         let (scheme, rest) = host.trim().split_once("://").unwrap_or(("http", host.trim()));
         let (authority, url_target) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let authority = authority.rsplit_once('@').map_or(authority, |(_user, rest)| rest);
         let target = Some(path.trim()).filter(|path| !path.is_empty()).unwrap_or(url_target);
         let target = target.split('#').next().unwrap_or_default();
         let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
         let slash = if path.starts_with('/') { "" } else { "/" };
         Self {
             method: "GET".to_owned(),
+            has_scheme: host.contains("://"),
             is_https: scheme.eq_ignore_ascii_case("https"),
             authority: authority.replace(char::is_control, ""),
             // Normalize like the frontend: strip the port and any trailing dot, and convert to lower case.

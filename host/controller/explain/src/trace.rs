@@ -71,7 +71,7 @@ pub(crate) fn follow(render: &mut RenderLookups<'_>, request: RouteQuery) -> Tra
             trace.decision = Some(frontend.run(render, Socket { name, protocol }, None).decision);
             trace.summary = format!("has no route on port {number}, which is a Gateway's and has no Ingresses");
         }
-        None if has_maps && shared_gateway.is_none() => {
+        None if has_maps && (shared_gateway.is_none() || trace.listeners.is_empty()) => {
             let run = frontend.run(render, Socket { name: None, protocol }, None);
             trace.add_ingress(render, run);
         }

@@ -84,6 +84,9 @@ pub(crate) fn finding(check: &FailedCheck) -> Finding {
         .owner
         .split_once('/')
         .map(|(kind, name)| ObjectRef::new(kind, &check.tenant, name));
+    if check.is_refusal {
+        return refusal_finding(&check.error).about(object);
+    }
     if check.lacks_keys {
         let message = format!(
             "a check has no keys of its identity provider, so requests get 503: {}",
@@ -100,6 +103,27 @@ pub(crate) fn finding(check: &FailedCheck) -> Finding {
     )
     .about(object)
     .hint("read the log of the HAProxy pods; the check is tried again automatically")
+}
+
+fn refusal_finding(logged_reason: &str) -> Finding {
+    let (reason, problem, hint) = if logged_reason == "private_destination" {
+        (
+            "PrivateDestination",
+            "the name of its ExternalName or auth-url resolves to a private address",
+            "have the operator add the name to the setting external_names.allowed_names, or its network to allowed_networks",
+        )
+    } else {
+        (
+            "UntrustedCertificate",
+            "the server of its ExternalName or auth-url has no trusted certificate for its name",
+            "check the name, and have the operator add the CA to the setting trusted_cas; or set backend-ca-secret or auth-ca-secret",
+        )
+    };
+
+    Finding {
+        reason: Some(reason.into()),
+        ..Finding::error(FindingCode::FetchFailed, format!("requests fail, because {problem}")).hint(hint)
+    }
 }
 
 fn check_files(files: &FileSet) -> impl Iterator<Item = &File> {

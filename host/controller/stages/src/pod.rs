@@ -135,7 +135,11 @@ impl fmt::Display for PodReport {
             write!(f, "{} {reason}", if index == 0 { " because" } else { ";" })?;
         }
         if let Some(first) = self.failed_checks.first() {
-            write!(f, ", except for {} of its checks: {first}", self.failed_checks.len())?;
+            write!(
+                f,
+                ", except for {} of its checks or routes: {first}",
+                self.failed_checks.len()
+            )?;
         }
         match &self.error {
             Some(error) => write!(f, ": {error}"),

@@ -19,6 +19,7 @@ mod hook_rules;
 mod ingress;
 mod isolation;
 mod listed;
+mod operator_names;
 mod options;
 mod platform;
 mod policies;
@@ -58,7 +59,7 @@ pub struct BundledTranslator;
 type Function = fn(&str, &mut dyn TranslationHost) -> Result<String, TranslationError>;
 
 /// The functions behind the macros of the libraries.
-const FUNCTIONS: [(&str, Function); 12] = [
+const FUNCTIONS: [(&str, Function); 13] = [
     ("haptic_route", |input, host| run(entries::declare, input, host)),
     ("haptic_backend", |input, host| {
         run(backends::declaration::declare_for_template, input, host)
@@ -68,6 +69,9 @@ const FUNCTIONS: [(&str, Function); 12] = [
     }),
     ("haptic_tcp_service", |input, host| {
         run(connections::encode_tcp_service, input, host)
+    }),
+    ("haptic_server_address", |input, host| {
+        run(operator_names::complete, input, host)
     }),
     ("haptic_stored_text", |input, host| run(TextRequest::read, input, host)),
     ("haptic_joined_pem", |input, host| run(TextRequest::join, input, host)),

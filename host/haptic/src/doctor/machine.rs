@@ -50,7 +50,11 @@ fn check_haproxy(binary: &HaproxyBinary, report: &mut Report) {
     let found = format!("version {} at {}", binary.version, binary.path.display());
     if binary.minor > NEWEST_TESTED {
         let next_step = format!("use HAProxy {NEWEST_TESTED} or older in production, or upgrade haptic");
-        report.warn("HAProxy", format!("{found} is newer than any that haptic is tested with"), next_step);
+        report.warn(
+            "HAProxy",
+            format!("{found} is newer than any that haptic is tested with"),
+            next_step,
+        );
     } else if binary.minor >= DYNAMIC_BACKENDS {
         report.ok("HAProxy", found);
     } else if binary.minor < PREFERRED {
@@ -65,7 +69,10 @@ fn check_haproxy(binary: &HaproxyBinary, report: &mut Report) {
         report.warn("HAProxy", format!("{found} reloads for every new backend"), next_step);
     }
     if let Some(release) = binary.missing_security_release() {
-        let message = format!("HAProxy {} lacks fixes for request smuggling and for bypasses of rules", binary.version);
+        let message = format!(
+            "HAProxy {} lacks fixes for request smuggling and for bypasses of rules",
+            binary.version
+        );
         let next_step = format!("install HAProxy {release} or newer, unless your distribution has backported them");
         report.warn("security", message, next_step);
     }

@@ -21,7 +21,7 @@
 use std::{fmt::Arguments, net::IpAddr, rc::Rc, time::Duration};
 
 use crate::{
-    Field, GroupRanges, HeaderEdits, Headers, Reply, Search,
+    Field, GroupRanges, HeaderEdits, Headers, Reason, Reply, Search,
     auth_cache::AuthCacheKey,
     passwords::{PasswordAttempt, PasswordVerdict},
     rates::RateLimit,
@@ -156,6 +156,8 @@ pub enum EngineError {
     AuthCycle,
     #[error("the authentication service has not responded")]
     AuthUnavailable,
+    #[error("the authentication service was not asked: {}", .0.description())]
+    AuthRefused(Reason),
     #[error("the authentication service has responded with the unexpected status {0}")]
     AuthStatus(u16),
     #[error("the firewall has failed")]
@@ -231,6 +233,8 @@ pub struct Subresponse {
     pub headers: Vec<Field>,
     /// `None` unless the subrequest reads the body, and all of it fits into a buffer.
     pub body: Option<Vec<u8>>,
+    /// Set if HAProxy has refused the service's address or certificate. The other fields are then empty.
+    pub refusal: Option<Reason>,
 }
 
 #[derive(Clone, Copy)]

@@ -37,6 +37,12 @@ macro_rules! reasons {
 }
 
 impl Reason {
+    /// Returns the reason with this name if it stands for a server that HAProxy has refused, and a setting can allow.
+    pub fn refusal_from_name(name: &[u8]) -> Option<Self> {
+        let refusals = [Self::PrivateDestination, Self::UntrustedCertificate];
+        refusals.into_iter().find(|reason| reason.name().as_bytes() == name)
+    }
+
     /// Returns the reason for a response of HAProxy that no rule has explained.
     pub fn from_state(state: &[u8]) -> Self {
         let has_state = |reason: &&Self| reason.states().iter().any(|known| known.as_bytes() == state);
@@ -74,7 +80,9 @@ reasons! {
     CheckUnavailable "check_unavailable" [] "A login, a JWT check, a shared limit, a plugin or the firewall has failed.";
 
     NoEndpoints "no_endpoints" [] "The backend has no endpoint that is ready and healthy.";
-    BadDestination "bad_destination" [] "An ExternalName does not resolve, or its address is not allowed.";
+    BadDestination "bad_destination" [] "An ExternalName does not resolve, or its address is always denied.";
+    PrivateDestination "private_destination" [] "An ExternalName or the name in `auth-url` has a private address that the operator has not allowed.";
+    UntrustedCertificate "untrusted_certificate" [] "The server of an ExternalName or of `auth-url` has no trusted certificate for its name.";
     BackendUnreachable "backend_unreachable" ["SC" "sC" "SQ"] "HAProxy could not connect to an endpoint.";
     QueueTimeout "queue_timeout" ["sQ"] "The request waited too long for a free connection.";
     BackendTimeout "backend_timeout" ["sH" "sD"] "The backend did not respond in time.";

@@ -15,7 +15,7 @@ use std::{
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bstr::ByteSlice as _;
 use mlua::{BString, Function, Lua, LuaString, ObjectLike as _, Result, Table, Value};
-use request_engine::{Headers, Remote, Subrequest, Subresponse, route_tenant};
+use request_engine::{Headers, Reason, Remote, Subrequest, Subresponse, route_tenant};
 
 use crate::{
     Txn, WorkerThread,
@@ -157,7 +157,7 @@ pub(crate) fn read_response(
         return Ok(None);
     };
     if response.get::<Option<u16>>("status")? != Some(200) {
-        return Ok(None);
+        return read_refusal(response);
     }
     let Some(summary) = response
         .get::<Table>("headers")?
@@ -180,5 +180,21 @@ pub(crate) fn read_response(
         status,
         headers: Headers::parse(headers).to_fields(),
         body,
+        refusal: None,
+    }))
+}
+
+fn read_refusal(response: &Table) -> Result<Option<Subresponse>> {
+    let Some(headers) = response.get::<Option<Table>>("headers")? else {
+        return Ok(None);
+    };
+    let Some(values) = headers.get::<Option<Table>>("x-haptic-refusal")? else {
+        return Ok(None);
+    };
+
+    let reason = Reason::refusal_from_name(&values.get::<BString>(0)?);
+    Ok(reason.map(|reason| Subresponse {
+        refusal: Some(reason),
+        ..Subresponse::default()
     }))
 }

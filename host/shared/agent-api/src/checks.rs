@@ -19,6 +19,9 @@ pub struct FailedCheck {
     /// Whether the check is loaded, but has no keys of its identity provider.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_keys: bool,
+    /// Whether it is no check, but a server of `owner` that HAProxy refuses. `error` is then the access log's reason.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_refusal: bool,
 }
 
 /// The decisions of one namespace's checks of one name since the request host started. `GET /v1/checks` lists them.

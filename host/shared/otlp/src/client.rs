@@ -91,7 +91,10 @@ impl RetryingClient {
             })?;
         let status = response.status();
         if status.is_success() {
-            return Ok(Rejection::from_body(&read_start(response).await, self.endpoint.protocol));
+            return Ok(Rejection::from_body(
+                &read_start(response).await,
+                self.endpoint.protocol,
+            ));
         }
         let retry_after = response
             .headers()

@@ -64,7 +64,12 @@ impl Exporter {
             .map_err(SetupError::Exporter)?;
         otlp.set_resource(&service.resource());
         let (sender, queue) = SpanQueue::new(capacity, counts.clone());
-        let exporter = Self { otlp, queue, counts, rejected };
+        let exporter = Self {
+            otlp,
+            queue,
+            counts,
+            rejected,
+        };
         Ok((sender, exporter))
     }
 

@@ -61,7 +61,12 @@ mod tests {
             (b"", Protocol::HttpBinary, None),
             (b"<html>", Protocol::HttpJson, None),
         ] {
-            assert_eq!(Rejection::from_body(body, protocol), expected, "{}", body.escape_ascii());
+            assert_eq!(
+                Rejection::from_body(body, protocol),
+                expected,
+                "{}",
+                body.escape_ascii()
+            );
         }
     }
 }

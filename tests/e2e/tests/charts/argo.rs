@@ -32,7 +32,8 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 /// An Ingress with a canary, and a policy that denies the test's address.
 const SHOP: &str = include_str!("flux/shop.yaml");
 const POLICY: &str = "metadata: {name: office, namespace: shop}";
-const POLICY_IN_WAVE: &str = r#"metadata: {name: office, namespace: shop, annotations: {argocd.argoproj.io/sync-wave: "-1"}}"#;
+const POLICY_IN_WAVE: &str =
+    r#"metadata: {name: office, namespace: shop, annotations: {argocd.argoproj.io/sync-wave: "-1"}}"#;
 
 struct Site {
     env: TestEnv,
@@ -65,13 +66,21 @@ async fn no_ordinary_commit_opens_a_route_or_gives_404() -> Result<()> {
     // The policy covers both names while both Ingresses exist.
     let target = "{group: networking.k8s.io, kind: Ingress, name: shop}";
     shop = shop
-        .replace("metadata: {name: shop, namespace: shop}", "metadata: {name: store, namespace: shop}")
-        .replace(target, &format!("{target}, {}", target.replace("name: shop", "name: store")));
+        .replace(
+            "metadata: {name: shop, namespace: shop}",
+            "metadata: {name: store, namespace: shop}",
+        )
+        .replace(
+            target,
+            &format!("{target}, {}", target.replace("name: shop", "name: store")),
+        );
     let statuses = site.commit(&shop, haproxy, is_synced_and_healthy).await?;
     assert_eq!(statuses, [403].into(), "the Ingress's new name");
 
     // The webhook admits the first version of a policy with its errors.
-    let invalid = shop.replace("name: network", "name: invalid").replace("192.0.2.0/24", "office");
+    let invalid = shop
+        .replace("name: network", "name: invalid")
+        .replace("192.0.2.0/24", "office");
     let is_degraded = |status: &Value| status["health"]["status"] == "Degraded";
     let statuses = site.commit(&invalid, haproxy, is_degraded).await?;
     assert_eq!(statuses, [403].into(), "an invalid policy");
@@ -93,7 +102,11 @@ fn is_synced_and_healthy(status: &Value) -> bool {
 fn recipe(title: &str) -> Result<Vec<Value>> {
     let page = fs::read_to_string(root().join("docs/recipes/gitops.md"))?;
     let block = section(&page, title)?.split("```").nth(1);
-    documents(block.context("the section has no manifests")?.trim_start_matches("yaml"))
+    documents(
+        block
+            .context("the section has no manifests")?
+            .trim_start_matches("yaml"),
+    )
 }
 
 impl Site {
@@ -107,7 +120,9 @@ impl Site {
 
         let cluster = env.cluster();
         cluster.apply_text(include_str!("argo/setup.yaml")).await?;
-        cluster.kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
+        cluster
+            .kubectl(&["wait", "--for=condition=Established", "crd", "--all"])
+            .await?;
         let anything = json!([{ "group": "*", "kind": "*" }]);
         let project = json!({
             "apiVersion": "argoproj.io/v1alpha1", "kind": "AppProject", "metadata": { "name": "default", "namespace": "argocd" },
@@ -125,17 +140,28 @@ impl Site {
 
     fn applications(&self, servers: &Servers) -> Result<[Value; 3]> {
         let mut applications = recipe("Argo CD")?;
-        for source in applications.iter_mut().map(|application| &mut application["spec"]["source"]) {
+        for source in applications
+            .iter_mut()
+            .map(|application| &mut application["spec"]["source"])
+        {
             source["repoURL"] = match source.get("chart") {
                 Some(_) => json!(servers.charts_url),
                 None => json!(format!("file://{}", self.repository().display())),
             };
         }
-        applications.try_into().ok().context("the recipe must have three Applications")
+        applications
+            .try_into()
+            .ok()
+            .context("the recipe must have three Applications")
     }
 
     /// Commits the shop, and returns the statuses of its responses until Argo CD's status has the revision and is final.
-    async fn commit(&self, shop: &str, haproxy: Option<SocketAddr>, is_final: fn(&Value) -> bool) -> Result<BTreeSet<u16>> {
+    async fn commit(
+        &self,
+        shop: &str,
+        haproxy: Option<SocketAddr>,
+        is_final: fn(&Value) -> bool,
+    ) -> Result<BTreeSet<u16>> {
         let revision = self.write_commit(shop)?;
         let refresh = json!({ "metadata": { "annotations": { "argocd.argoproj.io/refresh": "normal" } } });
         self.env.objects.merge(APPLICATION, "argocd", "shop", &refresh).await?;
@@ -175,7 +201,14 @@ impl Site {
     fn write_commit(&self, shop: &str) -> Result<String> {
         fs::write(self.repository().join("shop/shop.yaml"), shop)?;
         self.git(&["add", "--all"])?;
-        self.git(&["-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--message=change"])?;
+        self.git(&[
+            "-c",
+            "user.name=test",
+            "-c",
+            "user.email=test@example.com",
+            "commit",
+            "--message=change",
+        ])?;
         self.git(&["rev-parse", "HEAD"])
     }
 

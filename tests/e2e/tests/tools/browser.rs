@@ -4,9 +4,11 @@
 
 mod accessibility;
 mod hostile;
+mod navigation;
 mod objects;
 mod outages;
 mod overview;
+mod own_backends;
 mod refresh;
 mod routes;
 mod search;

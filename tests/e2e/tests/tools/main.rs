@@ -4,6 +4,7 @@
 mod authors;
 mod browser;
 mod build_times;
+mod firewall;
 mod from_source;
 mod new_user;
 mod packaging;

@@ -6,13 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_explain::{CurrentFacts, ListedRoute, ListedTarget, RouteList, RouteState, RouteStatus};
-use haptic_model::{Finding, Plan, PlanId, SectionKind, ServerRecord, Severity};
+use haptic_explain::{Cause, CurrentFacts, Explainer, ListedRoute, ListedTarget, RouteList, RouteState, RouteStatus};
+use haptic_model::{PlanId, ServerRecord, Severity};
 use haptic_stages::events::Render;
 use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::overview::{
+    backends,
     document::{
         TruncatedList,
         findings::{FindingEntry, entries},
@@ -55,7 +56,7 @@ pub struct RoutePage {
     pub(super) unknown: Vec<String>,
     /// The pods whose worker or agent does not respond.
     unresponsive_pods: Vec<SilentPod>,
-    /// The number of routes in each state, whether or not they match.
+    /// The number of routes in each state, whether or not they match. Without routes, it counts the backends.
     states: BTreeMap<RouteState, usize>,
     /// The same for the state `failing`.
     failing: usize,
@@ -88,6 +89,9 @@ struct TargetEntry {
     figures: Option<TrafficFigures>,
     /// Whether all servers of the backend fail in a pod.
     failing: bool,
+    /// The outage of a backend that is listed without a route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<Cause>,
 }
 
 // === impl RouteCache ===
@@ -123,38 +127,44 @@ impl RouteCache {
 // === impl RoutePage ===
 
 impl RoutePage {
-    /// Selects a page of the matches, or the nearest one that exists. `pod_findings` are the findings that the pods report.
+    /// Selects a page of the matches, or the nearest one that exists.
     pub(super) fn new(
         list: &RouteList,
-        render: &Render,
+        explainer: Explainer<'_>,
         (query, page): (&str, usize),
-        pod_findings: &[Finding],
         facts: CurrentFacts<'_>,
     ) -> Self {
-        let found = list.search(query, &render.snapshot, facts);
+        let mut found = list.search(query, explainer, facts);
         let matches = found.routes.len();
-        let backends = if list.total() == 0 {
-            backend_names(&render.output.rendered.plan, query)
-        } else {
-            Vec::new()
-        };
+        let mut backends = Vec::new();
+        if list.total() == 0 {
+            backends = backends::list(explainer.rendered, list, facts);
+        }
+        for backend in &backends {
+            *found.states.entry(backend.state()).or_default() += 1;
+        }
+        backends.retain(|backend| backend.matches(query));
+
         let pages = matches.max(backends.len()).div_ceil(PAGE_SIZE).max(1);
         let page = page.clamp(1, pages);
         let shown = found.routes.into_iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         let backends = backends.into_iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         Self {
             backends: backends
-                .map(|name| TargetEntry::new(ListedTarget::from_backend(name), list, facts))
+                .map(|backend| TargetEntry {
+                    cause: backend.cause,
+                    ..TargetEntry::new(ListedTarget::from_backend(backend.name), list, facts)
+                })
                 .collect(),
             query: query.to_owned(),
-            plan: render.plan(),
+            plan: explainer.rendered.plan.id,
             deployed: false,
             total: list.total(),
             matches,
             page,
             pages,
             shown: shown
-                .map(|(route, status)| RouteEntry::new(route, status, list, pod_findings, facts))
+                .map(|(route, status)| RouteEntry::new(route, status, list, facts))
                 .collect(),
             error: list.error.clone(),
             pods: 0,
@@ -198,16 +208,11 @@ impl RoutePage {
 // === impl RouteEntry ===
 
 impl RouteEntry {
-    fn new(
-        route: &ListedRoute,
-        status: RouteStatus,
-        list: &RouteList,
-        pod_findings: &[Finding],
-        facts: CurrentFacts<'_>,
-    ) -> Self {
+    fn new(route: &ListedRoute, status: RouteStatus, list: &RouteList, facts: CurrentFacts<'_>) -> Self {
         let mut findings = list.findings(route).to_vec();
         findings.extend(
-            pod_findings
+            facts
+                .pod_findings
                 .iter()
                 .filter(|finding| finding.object.is_some() && finding.object == route.object)
                 .cloned(),
@@ -242,23 +247,9 @@ impl TargetEntry {
             failing: facts.faults.get(name).is_some_and(|faults| faults.is_total),
             target,
             figures: None,
+            cause: None,
         }
     }
-}
-
-/// Returns the backends whose name contains `query`, except the libraries' own.
-fn backend_names<'a>(plan: &'a Plan, query: &str) -> Vec<&'a str> {
-    let names = plan.sections.iter().filter_map(|section| match section.kind {
-        SectionKind::Core => section
-            .name
-            .strip_prefix("backend ")
-            .or_else(|| section.name.strip_prefix("listen ")),
-        SectionKind::Backend => Some(&*section.name),
-        SectionKind::Servers | SectionKind::Profile => None,
-    });
-    names
-        .filter(|name| name.contains(query) && !name.starts_with("haptic-"))
-        .collect()
 }
 
 /// Returns false for the servers that HAProxy never counts as active.

@@ -8,6 +8,7 @@ use std::{
 };
 
 use haptic_explain::{FaultsByBackend, ListedTarget};
+use haptic_model::ServerFault;
 use haptic_stages::{
     agent::{Agent, BackendTraffic, Connect, MAX_TRAFFIC_BACKENDS, TrafficReport},
     pod::Pod,
@@ -91,6 +92,13 @@ pub(super) fn backend_names<'a>(targets: impl Iterator<Item = &'a ListedTarget>)
         }
     }
     (names.into_iter().cloned().collect(), is_complete)
+}
+
+/// HAProxy counts a server as healthy until its health check fails, whatever its responses are.
+fn working_servers(backend: &BackendTraffic) -> u64 {
+    let faults = backend.failing_servers.values();
+    let unchecked = faults.filter(|fault| **fault != ServerFault::Down).count();
+    backend.healthy.saturating_sub(unchecked as u64)
 }
 
 async fn read_pod(
@@ -188,7 +196,7 @@ impl FleetTraffic {
         let healthy: Vec<_> = self
             .by_pod
             .iter()
-            .map(|pod| Some(pod.get(backend)?.healthy))
+            .map(|pod| pod.get(backend).map(working_servers))
             .collect::<Option<_>>()?;
         let all = self
             .by_pod
@@ -225,7 +233,6 @@ impl TrafficFigures {
 
 #[cfg(test)]
 mod tests {
-    use haptic_model::ServerFault;
     use haptic_stages::agent::TrafficRates;
 
     use super::*;

@@ -74,10 +74,20 @@ async function load() {
   const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
   showRelativeTimes(fresh);
   document.title = fresh.title;
+  const focusedLink = document.activeElement.closest("#route-list a")?.getAttribute("href");
   for (const section of document.querySelectorAll("[data-live]")) {
     const freshSection = fresh.getElementById(section.id);
     if (freshSection) update(section, freshSection);
   }
+  if (focusedLink) followLink(focusedLink);
+}
+
+// Keeps the focus on a route that has moved within the list.
+function followLink(target) {
+  if (document.activeElement.getAttribute("href") === target) return;
+
+  const moved = [...document.querySelectorAll("#route-list a")].find((link) => link.getAttribute("href") === target);
+  (moved ?? document.getElementById("route-query")).focus({ preventScroll: true });
 }
 
 async function refresh() {

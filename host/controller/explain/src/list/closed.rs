@@ -36,6 +36,7 @@ impl ClosedRoutes {
             plan: &rendered.plan,
             now,
             faults: &FaultsByBackend::new(),
+            pod_findings: &[],
         };
         let mut by_object = BTreeMap::new();
         for route in routes {

@@ -176,7 +176,6 @@ fn classless_rows(classless: &[ClasslessObject]) -> Vec<ListedRoute> {
 fn skipped_row(host: String, object: &ObjectRef) -> ListedRoute {
     ListedRoute {
         host,
-        prefix: Some(String::new()),
         object: Some(object.clone()),
         declared_state: RouteState::Skipped,
         ..ListedRoute::default()

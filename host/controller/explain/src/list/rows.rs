@@ -84,9 +84,6 @@ impl ListedRoute {
     fn read(render: &mut RenderLookups<'_>, maps: OptionalMaps, decoded: &DecodedRoute<'_>) -> Self {
         let mut row = Self::from_route(&decoded.route);
         row.entry = decoded.entry.number;
-        if decoded.route.matching.kind != MatchType::Exact {
-            row.prefix = Some(decoded.literal_path.clone());
-        }
         row.certificates.clone_from(&decoded.certificates);
         let has_tests = CandidateText::parse(decoded.value).is_some_and(CandidateText::has_tests);
         row.is_final = decoded.entry.map == ROUTES && !has_tests;
@@ -168,9 +165,12 @@ impl ListedRoute {
             return;
         }
 
+        let canary = target.policy.canary.as_ref();
+        let selectable = canary.filter(|canary| canary.header.is_some() || canary.cookie.is_some());
         for (name, weight) in weighted.backends() {
             self.targets.push(ListedTarget {
                 is_bypassed: always_responds(target),
+                is_selectable: selectable.is_some_and(|canary| canary.backend == name),
                 ..ListedTarget::new(name, weight)
             });
         }

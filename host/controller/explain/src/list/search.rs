@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_model::{Finding, ObjectRef, Severity};
-use haptic_pipeline::lookups::field;
-use haptic_store::Snapshot;
+use haptic_pipeline::{lookups::field, routes::InputEntry};
+use haptic_route_reader::route_maps;
 use serde_json::Value;
 
 use super::{CurrentFacts, ListedRoute, RouteList, RouteState, RouteStatus, missing_object};
-use crate::{RouteQuery, notes::mentions};
+use crate::{Action, Decision, Explainer, RouteQuery, notes::mentions};
 
 /// Maximum number of words in a query. Each is compared with every route.
 const MAX_WORDS: usize = 16;
@@ -23,32 +23,29 @@ pub struct RouteMatches<'a> {
 /// A word of a query, in each of its readings.
 struct Word<'a> {
     /// In lower case, and without the scheme of a URL.
-    text: &'a str,
+    text: String,
     /// Without a port.
     host: String,
-    /// `None` if the word has no path.
-    path: Option<String>,
-    /// The best [`Self::closeness`] of any route.
-    closest: Option<Closeness>,
+    /// `None` if the word is no URL.
+    url: Option<TracedUrl>,
     /// The objects of this name that have no route of their own, such as a canary, with their `spec`.
     companions: Vec<(&'a ObjectRef, Value)>,
 }
 
-/// How specifically a route matches a URL. HAProxy prefers the greater one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Closeness {
-    is_exact_host: bool,
-    is_exact_path: bool,
-    prefix_bytes: usize,
+/// Where the request engine sends a URL.
+struct TracedUrl {
+    /// The numbers of the map entries that it matches.
+    entries: BTreeSet<usize>,
+    /// One for each port that serves it.
+    decisions: Vec<Decision>,
 }
 
 // === impl RouteList ===
 
 impl RouteList {
-    pub fn search(&self, query: &str, snapshot: &Snapshot, facts: CurrentFacts<'_>) -> RouteMatches<'_> {
-        let query = query.to_lowercase();
+    pub fn search(&self, query: &str, explainer: Explainer<'_>, facts: CurrentFacts<'_>) -> RouteMatches<'_> {
         let words: BTreeSet<_> = query.split_whitespace().take(MAX_WORDS).collect();
-        let words: Vec<_> = words.into_iter().map(|text| Word::new(text, self, snapshot)).collect();
+        let words: Vec<_> = words.into_iter().map(|text| Word::new(text, self, explainer)).collect();
 
         let mut routes = Vec::new();
         let mut states = BTreeMap::new();
@@ -84,6 +81,8 @@ pub(super) fn searchable_text(route: &ListedRoute, findings: &[Finding]) -> Stri
     texts.extend(route.listener.clone());
     texts.extend(route.conditions.iter().chain(&route.policies).cloned());
     texts.extend(route.backends().map(str::to_owned));
+    let services = route.targets.iter().chain(&route.dependencies);
+    texts.extend(services.filter_map(|target| Some(target.service_reference()?.to_string())));
 
     let mut tags = BTreeSet::new();
     for finding in findings {
@@ -101,18 +100,22 @@ pub(super) fn searchable_text(route: &ListedRoute, findings: &[Finding]) -> Stri
 // === impl Word ===
 
 impl<'a> Word<'a> {
-    fn new(text: &'a str, list: &RouteList, snapshot: &'a Snapshot) -> Self {
-        let request = RouteQuery::new(text, "");
-        let text = text.split_once("://").map_or(text, |(_, rest)| rest);
+    fn new(written: &str, list: &RouteList, explainer: Explainer<'a>) -> Self {
+        let request = RouteQuery::new(written, "");
+        let text = written.split_once("://").map_or(written, |(_, rest)| rest);
+        // `shop/web` names an object.
+        let has_host = request.host.contains('.') || list.routes().any(|route| route.host == request.host);
+        let is_url = written.contains("://") || (has_host && text.contains('/'));
+
+        let text = &*text.to_lowercase();
         let mut word = Self {
-            text,
+            text: text.to_owned(),
+            url: is_url.then(|| TracedUrl::new(&request, explainer)),
             host: request.host,
-            path: text.contains('/').then_some(request.path),
-            closest: None,
             companions: Vec::new(),
         };
-        word.closest = list.routes.iter().filter_map(|(route, _)| word.closeness(route)).max();
 
+        let snapshot = explainer.snapshot;
         let (namespace, name) = text.split_once('/').unwrap_or(("", text));
         for object in list.kinds.iter().flat_map(|kind| snapshot.objects_by_kind(kind)) {
             let reference = object.reference();
@@ -125,22 +128,25 @@ impl<'a> Word<'a> {
     }
 
     fn matches(&self, route: &ListedRoute, text: &str, status: &RouteStatus) -> bool {
-        text.contains(self.text) || self.is_tag(status) || self.is_address(route) || self.is_companion(route)
+        text.contains(&self.text) || self.is_tag(status) || self.is_address(route) || self.is_companion(route)
     }
 
     fn is_tag(&self, status: &RouteStatus) -> bool {
         let mut codes = status.causes.iter().map(|cause| format!("{:?}", cause.code));
         self.text == status.state.label()
             || status.certificate_state.is_some_and(|state| self.text == state.label())
-            || codes.any(|code| code.eq_ignore_ascii_case(self.text))
+            || codes.any(|code| code.eq_ignore_ascii_case(&self.text))
     }
 
-    /// Returns whether the word is a host of the route, or a URL that no other route matches more closely.
+    /// Returns whether the word is a host of the route, or a URL that the route gets.
     fn is_address(&self, route: &ListedRoute) -> bool {
-        if self.path.is_none() {
-            return self.has_host_of(route);
+        match &self.url {
+            None => self.has_host_of(route),
+            Some(url) if route.declared_state == RouteState::Skipped => {
+                url.entries.is_empty() && self.has_host_of(route)
+            }
+            Some(url) => url.ends_at(route),
         }
-        self.closest.is_some() && self.closeness(route) == self.closest
     }
 
     fn is_companion(&self, route: &ListedRoute) -> bool {
@@ -158,18 +164,41 @@ impl<'a> Word<'a> {
             None => !route.host.is_empty() && route.host == self.host,
         }
     }
+}
 
-    /// Returns `None` if the word is no URL that the route can match. Of a pattern, only the literal start is compared.
-    fn closeness(&self, route: &ListedRoute) -> Option<Closeness> {
-        let path = self.path.as_ref().filter(|_| self.has_host_of(route))?;
-        let is_match = match &route.prefix {
-            Some(prefix) => format!("{path}/").starts_with(&prefix.to_lowercase()),
-            None => route.path.eq_ignore_ascii_case(path),
+// === impl TracedUrl ===
+
+impl TracedUrl {
+    fn new(request: &RouteQuery, explainer: Explainer<'_>) -> Self {
+        let result = explainer.route(request);
+        let entries = InputEntry::read_all(&route_maps(), explainer.rendered);
+        let matching = entries.iter().filter(|entry| result.has_entry(entry));
+        let entries = matching.map(|entry| entry.number).collect();
+
+        let of_listeners = result
+            .trace
+            .listeners
+            .into_iter()
+            .filter_map(|listener| listener.decision);
+        Self {
+            entries,
+            decisions: of_listeners.chain(result.trace.decision).collect(),
+        }
+    }
+
+    /// An entry can have several routes, of which the decision names one.
+    fn ends_at(&self, route: &ListedRoute) -> bool {
+        let is_chosen = |decision: &Decision| {
+            let is_of_object = match (&decision.route, &route.object) {
+                (Some(name), Some(object)) => name.ends_with(&format!("{}/{}", object.namespace, object.name)),
+                _ => true,
+            };
+            match &decision.action {
+                Action::Forward { backend, .. } => is_of_object && route.backends().any(|own| own == backend),
+                Action::Reply { status: 404, .. } if decision.route.is_none() => false,
+                Action::Reply { .. } | Action::Close => is_of_object,
+            }
         };
-        is_match.then(|| Closeness {
-            is_exact_host: route.host == self.host,
-            is_exact_path: route.prefix.is_none(),
-            prefix_bytes: route.prefix.as_ref().map_or(0, String::len),
-        })
+        self.entries.contains(&route.entry) && (self.decisions.is_empty() || self.decisions.iter().any(is_chosen))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use haptic_model::{ObjectRef, Plan, ServerFault};
+use haptic_model::{Finding, ObjectRef, Plan, ServerFault};
 use haptic_pipeline::clock::Timestamp;
 use serde::Serialize;
 
@@ -20,6 +20,8 @@ pub struct CurrentFacts<'a> {
     pub now: Timestamp,
     /// Empty if no pod was read.
     pub faults: &'a FaultsByBackend,
+    /// What the pods report about objects.
+    pub pod_findings: &'a [Finding],
 }
 
 pub type FaultsByBackend = HashMap<String, BackendFaults>;
@@ -84,6 +86,8 @@ pub enum CauseCode {
     FailingServers,
     DependencyWithoutEndpoints,
     FailingDependency,
+    /// HAProxy has refused the address or the certificate of a server outside the cluster.
+    RefusedServer,
     ExpiredCertificate,
 }
 
@@ -113,6 +117,7 @@ impl RouteList {
                     causes.push(Cause::new(declared, CauseCode::AccessNotEnforced, message));
                 }
                 causes.extend(self.missing_objects(route));
+                causes.extend(refused_servers(route, facts));
                 causes.extend(
                     route
                         .targets
@@ -151,9 +156,19 @@ impl RouteList {
     }
 
     fn target_cause(&self, target: &ListedTarget, facts: CurrentFacts<'_>) -> Option<Cause> {
-        if target.weight == Some(0) || target.is_bypassed {
-            return None;
+        match target.weight {
+            _ if target.is_bypassed => None,
+            Some(0) if target.is_selectable => self.backend_cause(target, facts).map(|cause| Cause {
+                state: RouteState::Degraded,
+                ..cause
+            }),
+            Some(0) => None,
+            _ => self.backend_cause(target, facts),
         }
+    }
+
+    /// Returns why the requests that reach a target fail.
+    pub fn backend_cause(&self, target: &ListedTarget, facts: CurrentFacts<'_>) -> Option<Cause> {
         if let Some(status @ 500..) = target.status {
             let message = format!("requests get {status}, because a backend or a filter cannot be used");
             return Some(Cause::new(RouteState::Failing, CauseCode::InvalidBackend, message));
@@ -194,6 +209,14 @@ impl RouteList {
             ..cause
         })
     }
+}
+
+fn refused_servers(route: &ListedRoute, facts: CurrentFacts<'_>) -> impl Iterator<Item = Cause> {
+    let is_own_refusal = |finding: &&Finding| {
+        matches!(finding.reason(), "PrivateDestination" | "UntrustedCertificate") && finding.object == route.object
+    };
+    let refusals = facts.pod_findings.iter().filter(is_own_refusal);
+    refusals.map(|finding| Cause::new(RouteState::Failing, CauseCode::RefusedServer, finding.message.clone()))
 }
 
 fn lacks_endpoints(plan: &Plan, backend: &str) -> bool {
@@ -239,6 +262,17 @@ fn expired_certificate(route: &ListedRoute) -> Option<Cause> {
 // === impl Cause ===
 
 impl Cause {
+    /// Returns the cause for a backend that a template has written as text, and that has no server.
+    pub fn from_empty_backend(name: &str) -> Self {
+        let subject = format!("backend {name}");
+        Self::new(
+            RouteState::Failing,
+            CauseCode::NoEndpoints,
+            format!("{subject} has no server"),
+        )
+        .about(&subject)
+    }
+
     fn new(state: RouteState, code: CauseCode, message: String) -> Self {
         Self {
             state,

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use haptic_model::Finding;
 use haptic_pipeline::{clock::Timestamp, routes::InputEntry};
 use serde::Serialize;
 
@@ -26,14 +27,26 @@ pub struct TracedRoute {
     pub status: RouteStatus,
 }
 
+impl RouteResult {
+    /// Returns whether the request matches this entry of a map.
+    pub(super) fn has_entry(&self, entry: &InputEntry) -> bool {
+        let candidates = self.trace.listeners.iter().flat_map(|listener| &listener.candidates);
+        let mut matching = candidates.map(|candidate| &candidate.entry).chain(&self.trace.entry);
+        matching.any(|found| entry.is_at(&found.map, &found.key))
+    }
+}
+
 impl Explainer<'_> {
     /// Traces a request, and derives the states of its routes as the route list does.
-    pub fn trace(&self, query: &RouteQuery, now: Timestamp, faults: &FaultsByBackend) -> TracedRequest {
+    pub fn trace(
+        &self,
+        query: &RouteQuery,
+        now: Timestamp,
+        faults: &FaultsByBackend,
+        pod_findings: &[Finding],
+    ) -> TracedRequest {
         let result = self.route(query);
-        let candidates = result.trace.listeners.iter().flat_map(|listener| &listener.candidates);
-        let matching = candidates.map(|candidate| &candidate.entry).chain(&result.trace.entry);
-        let matching: Vec<_> = matching.collect();
-        let is_matching = |entry: &InputEntry| matching.iter().any(|found| entry.is_at(&found.map, &found.key));
+        let is_matching = |entry: &InputEntry| result.has_entry(entry);
 
         let mut list = RouteList::with_findings(&self.rendered.findings);
         list.add(Reader::new(self.rendered).read_some(is_matching), self.rendered);
@@ -42,7 +55,15 @@ impl Explainer<'_> {
         let routes = list.routes.iter().map(|(route, _)| TracedRoute {
             object: route.object.as_ref().map(ToString::to_string),
             listener: route.listener.clone(),
-            status: list.status(route, CurrentFacts { plan, now, faults }),
+            status: list.status(
+                route,
+                CurrentFacts {
+                    plan,
+                    now,
+                    faults,
+                    pod_findings,
+                },
+            ),
         });
         let routes = routes.filter(|route| route.status.state != RouteState::Shadowed);
         TracedRequest {

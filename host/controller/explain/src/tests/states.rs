@@ -70,7 +70,7 @@ fn list(fixture: &Fixture) -> RouteList {
 
 /// Returns the names of the matching routes' objects, with their status.
 fn search(fixture: &Fixture, list: &RouteList, query: &str, facts: CurrentFacts<'_>) -> Vec<(String, RouteStatus)> {
-    let routes = list.search(query, &fixture.snapshot, facts).routes.into_iter();
+    let routes = list.search(query, fixture.explainer(), facts).routes.into_iter();
     routes
         .map(|(route, status)| (route.object.as_ref().unwrap().name.to_string(), status))
         .collect()
@@ -81,6 +81,7 @@ fn facts<'a>(fixture: &'a Fixture, faults: &'a FaultsByBackend) -> CurrentFacts<
         plan: &fixture.rendered.plan,
         now: NOW,
         faults,
+        pod_findings: &[],
     }
 }
 
@@ -94,7 +95,9 @@ fn summary(status: &RouteStatus) -> (RouteState, Vec<(CauseCode, &str)>) {
 fn status(fixture: &Fixture, list: &RouteList, url: &str, facts: CurrentFacts<'_>) -> RouteStatus {
     let (_, listed) = search(fixture, list, url, facts).remove(0);
     let query = RouteQuery::new(url, "");
-    let traced = fixture.explainer().trace(&query, facts.now, facts.faults);
+    let traced = fixture
+        .explainer()
+        .trace(&query, facts.now, facts.faults, facts.pod_findings);
 
     let statuses: Vec<_> = traced.routes.iter().map(|route| summary(&route.status)).collect();
     assert_eq!(statuses, [summary(&listed)], "{url}");
@@ -155,7 +158,7 @@ fn list_and_trace_name_the_cause_and_its_object() {
         assert_eq!(summary(&status(&fixture, &list, url, facts)), (state, causes), "{url}");
     }
 
-    let counts = list.search("good.test", &fixture.snapshot, facts).states;
+    let counts = list.search("good.test", fixture.explainer(), facts).states;
     assert_eq!(counts, [(Closed, 1), (Failing, 4), (Degraded, 1), (Active, 3)].into());
 }
 

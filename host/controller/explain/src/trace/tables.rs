@@ -41,8 +41,8 @@ pub(super) fn find_backend(render: &mut RenderLookups<'_>, name: &str) -> Option
 
 /// Returns the port in the request's host, if it is a Gateway's. One with its own address may also use 80 and 443.
 pub(super) fn gateway_port(render: &mut RenderLookups<'_>, frontend: &Frontend) -> Option<GatewayPort> {
-    let number: u16 = frontend.sent.authority.rsplit_once(':')?.1.parse().ok()?;
-    if matches!(number, 80 | 443) || INGRESS_PORTS.iter().any(|name| render.setting(name) == number) {
+    let number = sent_port(frontend)?;
+    if matches!(number, 80 | 443) || is_ingress_port(render, number) {
         return None;
     }
 
@@ -53,6 +53,14 @@ pub(super) fn gateway_port(render: &mut RenderLookups<'_>, frontend: &Frontend) 
         number,
         socket: socket.to_owned(),
     })
+}
+
+fn sent_port(frontend: &Frontend) -> Option<u16> {
+    frontend.sent.authority.rsplit_once(':')?.1.parse().ok()
+}
+
+fn is_ingress_port(render: &mut RenderLookups<'_>, number: u16) -> bool {
+    INGRESS_PORTS.iter().any(|name| render.setting(name) == number)
 }
 
 /// Returns the port of a socket such as `routes:NAMESPACE/NAME:PORT/HOP`.
@@ -114,7 +122,12 @@ pub(super) fn listener_routes(
     port: Option<u16>,
 ) -> Vec<ListenerRoutes> {
     let mut sockets = find_listeners(render, names);
-    sockets.retain(|bind, _| port.is_none() || port_of(bind) == port);
+    // A Gateway with its own address may have the same port as the Ingresses.
+    let wanted = port.or_else(|| sent_port(frontend).filter(|number| is_ingress_port(render, *number)));
+    sockets.retain(|bind, _| match port_of(bind) {
+        None => port.is_none(),
+        own => wanted.is_none() || own == wanted,
+    });
     let routes = |(bind, (name, listener)): (String, (&String, String))| {
         let mut candidates = candidates(render, &listener, names, &frontend.path);
         // A TCP route without host names would otherwise be part of every result.
@@ -134,6 +147,10 @@ pub(super) fn listener_routes(
             true => Protocol::Https,
             false => Protocol::Http,
         };
+        let has_other_scheme = frontend.sent.has_scheme && is_https != frontend.sent.is_https;
+        if has_other_scheme && !matches!(protocol, Protocol::Stream) {
+            return None;
+        }
         let decision = is_reached.then(|| {
             frontend
                 .run(

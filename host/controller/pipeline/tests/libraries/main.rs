@@ -4,6 +4,7 @@
 mod commits;
 mod dependencies;
 mod direct;
+mod firewall;
 mod ingress;
 mod options;
 mod overrides;

@@ -194,7 +194,7 @@ fn rolled_out(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft 
         }
         RolloutState::InSync { .. } if !keyless.is_empty() => {
             let checks = summarize(&Vec::from_iter(keyless));
-            let message = format!("the pods run the latest render, but some checks fail: {checks}");
+            let message = format!("the pods run the latest render, but some requests fail: {checks}");
             return draft(True, Reason::AllPodsServe, message);
         }
         RolloutState::InSync { pods: 1 } => {

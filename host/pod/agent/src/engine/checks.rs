@@ -67,8 +67,13 @@ impl AgentTask {
         self.request_host.keys.clone()
     }
 
-    /// Lists the checks of the file set that do not work for the current worker.
+    /// Lists the checks of the file set that do not work for the current worker, and the servers that it refuses.
     pub(super) fn failed_checks(&self) -> Vec<FailedCheck> {
+        let refusals = self.config.metrics.routes().refusals.list(std::time::Instant::now());
+        [self.unusable_checks(), refusals].concat()
+    }
+
+    fn unusable_checks(&self) -> Vec<FailedCheck> {
         let table = self.request_host.table();
         if !table.is_empty() && self.running.is_some_and(|running| is_confined(running.worker.pid)) {
             return table.fail_all(CONFINED);

@@ -3,6 +3,7 @@
 //! The templates choose the label names and the reasons. A request for a known route costs one hash lookup and no
 //! allocation.
 
+mod refusals;
 mod responses;
 
 use std::{
@@ -19,7 +20,7 @@ use prometheus_client::{
     metrics::MetricType,
 };
 
-use self::responses::Responses;
+use self::{refusals::Refusals, responses::Responses};
 
 /// Maximum number of routes. The requests of additional ones are counted under [`OVERFLOW`].
 pub(super) const MAX_ROUTES: usize = 4096;
@@ -38,9 +39,12 @@ const SWITCHING_PROTOCOLS: i16 = 101;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Traffic(Arc<Mutex<RouteTable>>);
 
-/// The routes, keyed by their labels as HAProxy writes them.
 #[derive(Debug, Default)]
-pub(crate) struct RouteTable(HashMap<Box<[u8]>, Route>);
+pub(crate) struct RouteTable {
+    /// Keyed by their labels as HAProxy writes them.
+    routes: HashMap<Box<[u8]>, Route>,
+    pub(crate) refusals: Refusals,
+}
 
 /// How one request has ended.
 #[derive(Clone, Copy)]
@@ -126,25 +130,25 @@ impl Collector for Traffic {
 
 impl RouteTable {
     pub(crate) fn observe(&mut self, labels: &[u8], outcome: RequestOutcome<'_>, now: Instant) {
-        if let Some(route) = self.0.get_mut(labels) {
+        if let Some(route) = self.routes.get_mut(labels) {
             return route.observe(outcome, now);
         }
-        let has_room = labels == OVERFLOW || self.0.len() < MAX_ROUTES;
+        let has_room = labels == OVERFLOW || self.routes.len() < MAX_ROUTES;
         let Some(parsed) = has_room.then(|| parse_labels(labels)).flatten() else {
             return self.observe(OVERFLOW, outcome, now);
         };
         // The same labels in another order are the same series.
-        let reordered = self.0.extract_if(|_, route| *route.labels == parsed).next();
+        let reordered = self.routes.extract_if(|_, route| *route.labels == parsed).next();
         let mut route = reordered.map_or_else(|| Route::new(parsed, now), |(_, route)| route);
         route.observe(outcome, now);
-        self.0.insert(labels.into(), route);
+        self.routes.insert(labels.into(), route);
     }
 
     /// Removes the idle routes and returns the others.
     fn snapshot(&mut self, now: Instant) -> Vec<Route> {
-        self.0
+        self.routes
             .retain(|_, route| now.duration_since(route.last_request) < IDLE_TIMEOUT);
-        self.0.values().cloned().collect()
+        self.routes.values().cloned().collect()
     }
 }
 
@@ -216,11 +220,14 @@ mod tests {
         for route in 0..MAX_ROUTES + 10 {
             table.observe(format!("a={route}").as_bytes(), outcome(200, 1), start);
         }
-        assert_eq!((table.0.len(), table.0[OVERFLOW].requests[2]), (MAX_ROUTES + 1, 10));
+        assert_eq!(
+            (table.routes.len(), table.routes[OVERFLOW].requests[2]),
+            (MAX_ROUTES + 1, 10)
+        );
         table.observe(b"a=0", outcome(200, 1), start + IDLE_TIMEOUT / 2);
         assert_eq!(table.snapshot(start + IDLE_TIMEOUT).len(), 1);
         table.observe(b"a=new", outcome(200, 1), start + IDLE_TIMEOUT);
-        assert!(table.0.contains_key(b"a=new".as_slice()));
+        assert!(table.routes.contains_key(b"a=new".as_slice()));
     }
 
     #[test]
@@ -232,9 +239,9 @@ mod tests {
         }
         assert_eq!(
             (
-                table.0.len(),
-                table.0[b"b=2,a=1".as_slice()].buckets[0],
-                table.0[OVERFLOW].buckets[0]
+                table.routes.len(),
+                table.routes[b"b=2,a=1".as_slice()].buckets[0],
+                table.routes[OVERFLOW].buckets[0]
             ),
             (2, 2, 6)
         );

@@ -164,6 +164,17 @@ impl<'a> RawRecord<'a> {
         }
     }
 
+    /// The request of a direct host has no route's name, so its backend names the Ingress.
+    pub(super) fn route_name(&self) -> Vec<u8> {
+        if let Some(route) = present(self.route) {
+            return route.to_vec();
+        }
+        match self.owner() {
+            RouteOwner { ingress: b"", .. } => Vec::new(),
+            RouteOwner { namespace, ingress, .. } => [namespace, b"/", ingress].concat(),
+        }
+    }
+
     pub(super) fn is_logged(&self) -> bool {
         present(self.layout).is_some() && present(self.unlogged).is_none()
     }

@@ -82,6 +82,7 @@ impl RawRecords {
         if let Some(outcome) = record.outcome() {
             record.write_labels(&mut self.labels);
             routes.observe(&self.labels, outcome, now);
+            routes.refusals.observe(|| record.route_name(), outcome.reason, now);
         }
         if record.is_logged() {
             self.lines.write(record, printed);
@@ -121,7 +122,19 @@ impl<'a> Record<'a> {
                 milliseconds: self.milliseconds,
             };
             routes.observe(self.labels, outcome, now);
+            routes.refusals.observe(|| self.ingress_name(), outcome.reason, now);
         }
+    }
+
+    /// Returns `NAMESPACE/NAME`, or nothing if the labels name no Ingress.
+    fn ingress_name(&self) -> Vec<u8> {
+        let label = |start: &[u8]| {
+            let mut pairs = self.labels.split(|byte| *byte == b',');
+            let value = pairs.find_map(|pair| pair.strip_prefix(start));
+            value.filter(|value| !matches!(*value, b"" | b"-"))
+        };
+        let names = label(b"namespace=").zip(label(b"ingress="));
+        names.map_or_default(|(namespace, name)| [namespace, b"/", name].concat())
     }
 
     fn is_logged(&self) -> bool {

@@ -150,7 +150,7 @@ impl Table {
             tenant: owner.tenant,
             owner: owner.object,
             error,
-            lacks_keys: false,
+            ..FailedCheck::default()
         })
     }
 

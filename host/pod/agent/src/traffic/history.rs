@@ -39,15 +39,32 @@ impl CounterHistory {
         }
 
         self.0.retain(|(at, _)| now - *at <= MAX_AGE);
-        while self.0.get(1).is_some_and(|(at, _)| now - *at >= WINDOW) {
-            self.0.pop_front();
-        }
         self.0.push_back((now, counters));
+        self.thin_out();
+    }
+
+    /// Returns the position of the reading with which a rate starts.
+    fn window_start(&self) -> usize {
+        let Some((end, _)) = self.0.back() else { return 0 };
+        self.0.iter().rposition(|(at, _)| *end - *at >= WINDOW).unwrap_or(0)
+    }
+
+    /// Of the readings before the window, keeps those that a server with few requests needs for its latest attempts.
+    fn thin_out(&mut self) {
+        let Some((_, last)) = self.0.back() else { return };
+        let enough = last.requests.saturating_sub(MIN_ATTEMPTS * last.servers.len() as u64);
+
+        for position in (0..self.window_start()).rev() {
+            let next = self.0[position + 1].1.requests;
+            if next <= enough || next == self.0[position].1.requests {
+                self.0.remove(position);
+            }
+        }
     }
 
     /// Returns `None` without a recent reading.
     pub(super) fn figures(&self, name: &str) -> Option<BackendTraffic> {
-        let (start, first) = self.0.front()?;
+        let (start, first) = self.0.get(self.window_start())?;
         let (end, last) = self.0.back().filter(|_| self.is_newer_than(MAX_AGE))?;
         let seconds = (*end - *start).as_secs_f64();
         #[expect(clippy::cast_precision_loss, reason = "a rate is approximate")]
@@ -168,6 +185,28 @@ mod tests {
         assert_eq!(fault(&[[100, 0, 0], [104, 4, 0]]), Some(ServerFault::Unreachable));
         assert_eq!(fault(&[[9, 0, 0], [10, 0, 1], [12, 0, 3]]), Some(ServerFault::Errors));
         assert_eq!(fault(&[[9, 0, 0], [10, 0, 1]]), None, "one error is no fault");
+    }
+
+    #[test]
+    fn server_with_few_requests_fails_too() {
+        let reading = |second: u64| {
+            let count = second / 7;
+            let server = ServerCounters {
+                name: "pod".to_owned(),
+                attempts: count,
+                errors: count,
+                ..ServerCounters::default()
+            };
+            let backend = BackendCounters {
+                requests: count,
+                errors: count,
+                servers: vec![server],
+                ..BackendCounters::default()
+            };
+            (second, backend)
+        };
+
+        assert!(figures((0..50).step_by(2).map(reading)).is_some_and(|figures| figures.all_servers_fail));
     }
 
     #[test]

@@ -289,7 +289,8 @@ async fn a_claim_that_the_login_did_not_look_for_begins_one_new_login() {
 
 #[tokio::test]
 async fn a_session_outlasts_an_internal_error_of_the_provider() {
-    let (provider, oidc, browser) = logged_in(&json!({}), |provider| provider.tokens = json!({ "expires_in": 1 })).await;
+    let (provider, oidc, browser) =
+        logged_in(&json!({}), |provider| provider.tokens = json!({ "expires_in": 1 })).await;
     let refresh_token = {
         let mut behaviour = provider.behaviour();
         behaviour.error = Some("unknown_error");

@@ -45,7 +45,11 @@ impl<'a> PolicyEvaluation<'a> {
         }
         let response = self.with_exchanged_headers(|evaluation| evaluation.call_auth_service(auth))?;
         let Some(response) = response else {
-            return Ok(AccessVerdict::deny(Reason::AuthUnavailable, 500));
+            let reason = match self.failure {
+                Some(EngineError::AuthRefused(reason)) => reason,
+                _ => Reason::AuthUnavailable,
+            };
+            return Ok(AccessVerdict::deny(reason, 500));
         };
         let status = response.status;
         self.environment
@@ -168,10 +172,12 @@ impl<'a> PolicyEvaluation<'a> {
         };
         self.fit_into_buffer(&mut request)?;
         let response = self.environment.fetch(&request)?;
-        if response.is_none() {
-            self.failure = Some(EngineError::AuthUnavailable);
-        }
-        Ok(response)
+        self.failure = Some(match response.as_ref().map(|response| response.refusal) {
+            Some(None) => return Ok(response),
+            Some(Some(reason)) => EngineError::AuthRefused(reason),
+            None => EngineError::AuthUnavailable,
+        });
+        Ok(None)
     }
 
     /// Makes the subrequest fit into a buffer, or responds with 414. Several headers repeat the URL, but only

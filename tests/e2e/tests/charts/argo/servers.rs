@@ -24,7 +24,11 @@ pub(super) struct Servers {
 
 fn spawn(command: &mut Command, log: &Path) -> Result<Child> {
     let log = File::create(log)?;
-    Ok(command.stdout(log.try_clone()?).stderr(log).kill_on_drop(true).spawn()?)
+    Ok(command
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        .kill_on_drop(true)
+        .spawn()?)
 }
 
 fn argocd(component: &str, directory: &Path, kubeconfig: &Path) -> Command {
@@ -64,8 +68,15 @@ impl Servers {
         let log = |name: &str| directory.join(format!("{name}.log"));
 
         let mut files = Command::new("python3");
-        files.args(["-m", "http.server", "--bind", &ip, "8000"]).current_dir(charts);
-        let store = |program: &str| spawn(Command::new(program).args(["--bind", &ip, "--protected-mode", "no", "--save", ""]), &log("store"));
+        files
+            .args(["-m", "http.server", "--bind", &ip, "8000"])
+            .current_dir(charts);
+        let store = |program: &str| {
+            spawn(
+                Command::new(program).args(["--bind", &ip, "--protected-mode", "no", "--save", ""]),
+                &log("store"),
+            )
+        };
 
         let redis = format!("--redis={ip}:6379");
         let mut repositories = argocd("argocd-repo-server", directory, kubeconfig);

@@ -11,9 +11,9 @@ use std::{
 };
 
 use anyhow::Result;
-use haptic_e2e::{Echo, HaproxyBuild, Haptic, Load, RunOptions, Shop, Target, ingress, on_haproxy};
+use haptic_e2e::{Echo, HaproxyBuild, Haptic, Load, RunOptions, Shop, Target, ingress, on_haproxy, serve_dns};
 use serde_json::{Value, json};
-use tokio::{net::UdpSocket, task::JoinSet, time::interval};
+use tokio::{net::UdpSocket, task::JoinSet};
 
 use super::reconfigure;
 
@@ -30,33 +30,6 @@ fn external(name: &str, target: &str, port: u16) -> Result<String> {
     let mut route: Value = serde_json::from_str(&ingress(name, &format!("{name}.test"), "/", &[], name))?;
     route["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"]["number"] = port.into();
     Ok(format!("{service}\n---\n{route}"))
-}
-
-/// Answers A and AAAA queries by the name's first label. It answers in batches, so that responses take a while.
-async fn serve_dns(socket: UdpSocket, records: Vec<(&str, IpAddr)>, queries: Arc<AtomicUsize>) -> Result<()> {
-    let mut buffer = [0; 512];
-    let mut batches = interval(Duration::from_millis(200));
-    loop {
-        batches.tick().await;
-        while let Ok((_, peer)) = socket.try_recv_from(&mut buffer) {
-            queries.fetch_add(1, Ordering::Relaxed);
-            let end = 12 + buffer[12..].iter().take_while(|byte| **byte != 0).count() + 5;
-            let label = &buffer[13..13 + usize::from(buffer[12])];
-            let kind = buffer[end - 3];
-            let mut response = [&buffer[..2], &[0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0], &buffer[12..end]].concat();
-            for (_, address) in records.iter().filter(|(name, _)| name.as_bytes() == label) {
-                let data = match (address, kind) {
-                    (IpAddr::V4(address), 1) => address.octets().to_vec(),
-                    (IpAddr::V6(address), 28) => address.octets().to_vec(),
-                    _ => continue,
-                };
-                response[7] += 1;
-                response.extend([0xc0, 12, 0, kind, 0, 1, 0, 0, 0, 30, 0, u8::try_from(data.len())?]);
-                response.extend(data);
-            }
-            socket.send_to(&response, peer).await?;
-        }
-    }
 }
 
 async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
@@ -285,4 +258,80 @@ on_haproxy!(without_resolv_conf:
     starts_without_resolv_conf_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     starts_without_resolv_conf_on_3_4 = "3.4",
+);
+
+async fn refused_servers(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let name_server = SocketAddr::new(shop.http().ip(), 5353);
+    // HAProxy's own HTTPS port stands for a server with a private CA.
+    let records = vec![("nas", shop.address(31).parse()?), ("vault", shop.https().ip())];
+    let mut tasks = JoinSet::new();
+    tasks.spawn(serve_dns(UdpSocket::bind(name_server).await?, records, Arc::default()));
+
+    let login = |name: &str, url: &str| {
+        ingress(
+            name,
+            &format!("{name}.test"),
+            "/",
+            &[("haptic.rs/auth-url", url)],
+            "web",
+        )
+    };
+    let objects = [
+        external("nas", "nas.example", PORT)?,
+        login("private", &format!("http://nas.example:{PORT}/")),
+        ingress(
+            "vault",
+            "vault.example",
+            "/",
+            &[("haptic.rs/auth-url", "https://vault.example:8443/")],
+            "web",
+        ),
+    ];
+    shop.add_libraries(&["annotations"])?;
+    shop.apply("external", &objects)?;
+    let settings =
+        |allowed: &[&str]| json!({ "dns_servers": [name_server], "external_names": { "allowed_names": allowed } });
+    shop.configure(&settings(&["vault.example"]))?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+
+    for (host, status, reason, finding) in [
+        (
+            "nas.test",
+            503,
+            "private_destination",
+            ["Ingress shop/nas", "allowed_names"],
+        ),
+        (
+            "private.test",
+            500,
+            "private_destination",
+            ["Ingress shop/private", "requests fail"],
+        ),
+        (
+            "vault.example",
+            500,
+            "untrusted_certificate",
+            ["Ingress shop/vault", "trusted_cas"],
+        ),
+    ] {
+        assert_eq!(shop.curl(host, "/").send().await?.status, status, "{host}");
+        haptic
+            .wait_for_message(0, &[host, &format!(r#""reason":"{reason}""#)])
+            .await;
+        haptic.wait_for_message(0, &finding).await;
+    }
+
+    shop.configure(&settings(&["nas.example"]))?;
+    for host in ["nas.test", "private.test"] {
+        shop.curl(host, "/").until(200).await;
+    }
+    Ok(())
+}
+
+on_haproxy!(refused_servers:
+    #[ignore = "make test-proxy"]
+    reports_a_refused_address_or_certificate_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
+    reports_a_refused_address_or_certificate_on_3_4 = "3.4",
 );

@@ -38,7 +38,8 @@ fn a_remote_client_keeps_its_headers_with_underscores() -> Result<()> {
 
 async fn request_from_another_namespace() -> Result<()> {
     let shop = Shop::open().await?;
-    let rule = "http-request return status 200 content-type text/plain lf-string %[src],%[req.hdr(api_key)] if { path /key }";
+    let rule =
+        "http-request return status 200 content-type text/plain lf-string %[src],%[req.hdr(api_key)] if { path /key }";
     shop.configure(&json!({ "bind_address": "0.0.0.0" }))?;
     shop.edit(
         haptic_e2e::CONFIG,

@@ -193,3 +193,86 @@ async fn shows_under_load(fixture: &Fixture, host: &str, selector: &str, expecte
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
+async fn canary_that_only_a_header_selects_degrades_its_route() -> Result<()> {
+    let shop = Shop::open().await?;
+    shop.add_libraries(&["annotations"])?;
+    let fixture = Fixture::with_shop(shop, Scripts::On).await?;
+    let canary = |service| {
+        let annotations = [("haptic.rs/canary", "true"), ("haptic.rs/canary-header", "X-Canary")];
+        ingress("next", "shop.localhost", "/", &annotations, service)
+    };
+    let idle = service("idle", format!("{}:9004", fixture.shop.address(41)).parse()?, None);
+    let without_pods = idle.split("---").next().context("no Service")?;
+
+    fixture.navigate("/?routes=shop.localhost&host=shop.localhost").await?;
+    fixture.shop.apply("canary", &[without_pods, &canary("idle")])?;
+
+    fixture.shows(HEADER, &["1 route degraded"]).await;
+    let trace = fixture.shows("#answer", &["Service shop/idle"]).await;
+    ensure!(!trace.contains("ignored"), "{trace}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
+async fn server_that_fails_by_its_responses_is_not_counted_as_healthy() -> Result<()> {
+    let fixture = Fixture::open(Scripts::On).await?;
+    let shop = &fixture.shop;
+    let dead = service("solo", format!("{}:9004", shop.address(41)).parse()?, None);
+    shop.apply("solo", &[dead, ingress("solo", "solo.test", "/", &[], "solo")])?;
+
+    fixture.navigate("/?routes=Service+shop/solo").await?;
+
+    shows_under_load(&fixture, "solo.test", FIRST_ROUTE, &["NoHealthyServer", "0 of 1"]).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
+async fn refused_address_fails_its_route() -> Result<()> {
+    let shop = Shop::open().await?;
+    shop.add_libraries(&["annotations"])?;
+    let name_server = std::net::SocketAddr::new(shop.http().ip(), 5353);
+    let socket = tokio::net::UdpSocket::bind(name_server).await?;
+    let records = vec![("login", shop.address(31).parse()?)];
+    tokio::spawn(haptic_e2e::serve_dns(socket, records, std::sync::Arc::default()));
+    shop.configure(&serde_json::json!({ "dns_servers": [name_server] }))?;
+    let login = [("haptic.rs/auth-url", "http://login.example:9003/")];
+    shop.apply("sso", &[ingress("sso", "sso.test", "/", &login, "web")])?;
+    let fixture = Fixture::with_shop(shop, Scripts::On).await?;
+
+    fixture.navigate("/").await?;
+
+    shows_under_load(
+        &fixture,
+        "sso.test",
+        FIRST_ROUTE,
+        &["failing", "RefusedServer", "allowed_names"],
+    )
+    .await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
+async fn unreadable_configuration_and_busy_port_get_a_notice() -> Result<()> {
+    let fixture = Fixture::open(Scripts::On).await?;
+    let shop = &fixture.shop;
+    fixture.navigate("/").await?;
+
+    let config = shop.read(haptic_e2e::CONFIG)?;
+    shop.write(haptic_e2e::CONFIG, &format!("{config}\n  broken: [\n"))?;
+    fixture
+        .shows("#notices", &["A file cannot be read", "config.yaml"])
+        .await;
+
+    shop.write(haptic_e2e::CONFIG, &config)?;
+    let busy = std::net::TcpListener::bind((shop.http().ip(), 0))?;
+    let port = busy.local_addr()?.port();
+    shop.configure(&serde_json::json!({ "http_port": port }))?;
+    fixture.shows("#notices", &[&port.to_string()]).await;
+    Ok(())
+}

@@ -72,7 +72,7 @@ impl PodActor {
             // A new epoch is written even if nothing else changes, to fence the previous leader.
             let is_current = baseline.applied == Some(plan.id) && baseline.epoch == token.leader_epoch;
             // A failed check may lack its module, which the agent requests only in an apply.
-            let is_complete = missing.is_empty() && baseline.failed_checks.is_empty();
+            let is_complete = missing.is_empty() && baseline.failed_checks.iter().all(|check| check.is_refusal);
             if decision.verdict == Verdict::Noop && is_current && is_complete {
                 baseline.refresh(plan);
                 return Ok(self.unchanged(report, plan));
