@@ -440,6 +440,17 @@ spec:
       {% from "haptic-connections" import allow_connection_reuse %}{{ allow_connection_reuse(defaults) }}
 
       {% set sections = hook("sections") %}
+      {# By default, HAProxy drops headers with `_` and rejects some requests, but only from clients that are not local. #}
+      {% if haproxy.at_least(3, 5) and not sections | directives("http-hardening", "untrusted") %}
+      http-hardening untrusted from trusted
+
+      {% endif %}
+      {# HAProxy warns about `expose-experimental-directives` unless a rule needs it. #}
+      {% if haproxy.at_least(3, 5) and normalize_paths %}
+      backend haptic-experimental from haptic
+        http-request normalize-uri path-merge-slashes
+
+      {% endif %}
       {# A configuration may define these resolvers itself. #}
       {% if dns_servers or not sections | directives("resolvers", "haptic") %}
       resolvers haptic
@@ -679,6 +690,8 @@ spec:
             "check_unavailable",
             "no_endpoints",
             "bad_destination",
+            "private_destination",
+            "untrusted_certificate",
             "backend_unreachable",
             "queue_timeout",
             "backend_timeout",

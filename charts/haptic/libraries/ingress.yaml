@@ -437,20 +437,22 @@ spec:
     _denied-destinations:
       template: |
         {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` and `name` are expressions for the
-           destination's port and name. With `is_trusted`, it may be private. #}
+           destination's port and name. With `is_trusted`, it may be private. The agent reports the two reasons as findings. #}
         {# Linux connects to the local host for an unspecified address. #}
         http-request deny deny_status 503 if { dst 0.0.0.0/32 ::/128 }
         {% if untrusted_tenants is not false and not is_trusted %}
         {% set networks = file("allowed-networks.list", external_names.allowed_networks | default([]) | join("\n") ~ "\n") %}
         {% set names = file("allowed-names.list", external_names.allowed_names | default([]) | join("\n") ~ "\n") %}
         {% for private in ["dst " ~ translate("haptic_private_networks", none) | join(" "), "dst_is_local"] %}
-        http-request deny deny_status 503 if { {{ private | split | words }} } !{ dst -f {{ networks }} } !{ {{ name | literal }} -m str -f {{ names }} }
+        http-request set-var(txn.haptic_reason) str(private_destination) if { {{ private | split | words }} } !{ dst -f {{ networks }} } !{ {{ name | literal }} -m str -f {{ names }} }
         {% endfor %}
+        http-request deny deny_status 503 if { var(txn.haptic_reason) -m str private_destination }
         {% endif %}
         {% set own = [http_port, https_port | default(http_port)] %}
         {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
         http-request deny deny_status 503 if { {{ port | literal }},concat() -m reg "^(${HAPTIC_OWN_PORTS-0}|{{ own[0] }}|{{ own[1] }})\$" } { {{ local | split | words }} } !{ var(txn.own_host) -m found }
         {% endfor %}
+        http-after-response set-var(txn.haptic_reason,ifnotexists) str(untrusted_certificate) if { status 503 } { bc_err_name -m str SSL_CA_FAIL SSL_CRT_FAIL SSL_MISMATCH SSL_MISMATCH_SNI }
     _each-ingress:
       template: |
         {% from "ingress-classes" import each_ingress %}

@@ -38,7 +38,7 @@ spec:
         - applications
         properties:
           address:
-            description: The agent's IP address or full DNS name, with its port.
+            description: The agent's IP address or name, with its port.
             type: string
             pattern: ^(?:[A-Za-z0-9.-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\]):[0-9]{1,5}$
           applications:
@@ -146,7 +146,8 @@ spec:
         {% for name, agent in firewall_agents | dictsort %}
         backend haptic-firewall-{{ name }} from haptic-tcp
           mode spop
-          server agent {{ agent.address }} resolvers haptic init-addr libc,none pool-low-conn 16
+          {% set server = translate("haptic_server_address", agent.address) %}
+          server agent {{ server.address }} {% if server.is_full_name %}resolvers haptic {% endif %}init-addr libc,none pool-low-conn 16
         {% endfor %}
     global/zz-haptic-spoe-path:
       template: |

@@ -44,7 +44,14 @@ spec:
           if message:is_resp() then return end
           self.remaining = self.remaining - (message:body() or ""):len()
           if self.remaining >= 0 then return end
-          if self.action == "abort" then txn:done(txn:reply({ status = 413 })) else txn:set_var("txn.too_large", 1) end
+          if self.action ~= "abort" then
+            txn:set_var("txn.too_large", 1)
+            return
+          end
+          -- HAProxy calls this again after a reply. A second reply crashes 3.5.
+          if self.has_replied then return filter.ERROR end
+          self.has_replied = true
+          txn:done(txn:reply({ status = 413 }))
         end
 
         core.register_filter("limit_body", BodyLimit, function(prototype, arguments)
@@ -216,6 +223,7 @@ spec:
         {# The request engine decodes percent-escapes in these headers. #}
         http-response set-var(txn.headers) res.hdrs,regsub(%,%25,g)
         http-response return status 200 content-type text/plain lf-string '%[var(txn.headers)]%[var(txn.page),base64]' hdr x-haptic-result '%[var(txn.head)]'
+        http-after-response set-header x-haptic-refusal %[var(txn.haptic_reason)] if { var(txn.haptic_reason) -m found }
     backends/35-request-host:
       template: |
         {# Without `pool-low-conn`, HAProxy reconnects for most calls when several frontends share the backend. #}

@@ -219,7 +219,9 @@ spec:
         -- The engine of a 0.6.0 agent decides only on requests, so it gets the facts of `GET /` from the connection's client.
         local function admit_as_request(txn)
           local facts = "decision decision\n%s\n0\n\n1\n1.1\n\nGET\n1\n0\n0\n0\n1\n\n\nhttp\n\n\ntcp\n%s\n%s\n\n\n\n:\n1:/\n:\n/\n/\n2\n\r\n"
-          local result = engine.convert(facts:format(txn.sf:src(), txn:get_var("txn.route"), txn:get_var("txn.filters")))
+          -- A converter cannot count, so the connection limit waits for the new agent.
+          local filters = txn:get_var("txn.filters"):gsub(',"limits":%b{}', ""):gsub('"limits":%b{},?', "")
+          local result = engine.convert(facts:format(txn.sf:src(), txn:get_var("txn.route"), filters))
           if result:find("^forward") then txn:set_var("txn.is_admitted", 1) end
         end
 
@@ -456,8 +458,9 @@ spec:
         acl haptic_proxy_client req.fhdr(x-forwarded-for),set-var(req.client),ipmask(32,128),strcmp(req.client) eq 0
         acl haptic_proxy_scheme req.fhdr(x-forwarded-proto) -m str https http
         acl haptic_proxy_edits var(req.client) -m beg ::
-        acl haptic_proxy_edits req.fhdr(x-forwarded-port) -m reg '^(?!\d{1,5}$)'
-        acl haptic_proxy_edits req.fhdr(x-request-id) -m reg '^(?![\w.:/+=@-]{1,128}$)'
+        {# HAProxy 3.5 matches no pattern against empty text, hence the suffix. #}
+        acl haptic_proxy_edits req.fhdr(x-forwarded-port),concat(;) -m reg '^(?!\d{1,5};$)'
+        acl haptic_proxy_edits req.fhdr(x-request-id),concat(;) -m reg '^(?![\w.:/+=@-]{1,128};$)'
         {% endif %}
         {% set is_ordinary %}haptic_plain_scheme haptic_plain_method haptic_plain_url haptic_plain_path haptic_plain_headers haptic_plain_body
           {%- if trusted_proxies %} haptic_proxy haptic_proxy_client haptic_proxy_scheme !haptic_proxy_edits{% endif %}
@@ -595,9 +598,9 @@ spec:
         {% endif %}
         {% if exits_early %}
         # A request that the converter has forwarded gets its edits and leaves the rules.
-        acl haptic_forwarded var(txn.decision) -m beg forward
-        {% with _condition = "haptic_forwarded" %}{% include "_request-edits" %}{% endwith %}
-        http-request allow if haptic_forwarded
+        {% set is_forwarded %}{ var(txn.decision) -m beg forward }{% endset %}
+        {% with _condition = is_forwarded %}{% include "_request-edits" %}{% endwith %}
+        http-request allow if {{ is_forwarded }}
         {{ run_action }}
         {% endif %}
         {% if decides %}{% include "_policy-waits" ignore missing %}{% endif %}
@@ -740,7 +743,7 @@ spec:
         {{ ([512] + hook("global") | directives("tune.http.maxhdr") | map("last") | list) | last | int -}}
     _request-edits:
       template: |
-        {# Applies the edits of a call to the request. `_condition` is empty, or the name of an ACL. #}
+        {# Applies the edits of a call to the request. `_condition` is empty, or an ACL. #}
         {% from "_engine-result" import edit_offsets, named_headers %}
         {% set also %}{% if _condition %} {{ _condition }}{% endif %}{% endset %}
         {% set only %}{% if _condition %} if {{ _condition }}{% endif %}{% endset %}

@@ -256,8 +256,6 @@ cases:
       - {path: /empty, expect: {status: 204, body: "", backend: none}}
 
   - name: maintenance-page
-    reload: true
-    alone: true
     annotations:
       fixed-response-status: 503
       fixed-response-body: "<x8000><x8000><x8000><x8000><x8000>%[src]"

@@ -84,7 +84,7 @@ spec:
   fixedResponseStatus: 403
 ---
 # From SecurityPolicy shop/api
-# Note: a RoutePolicy has no selectors; add each new route to its targetRefs
+# Note: a RoutePolicy has no selectors; add each new route to its targetRefs, or use platform_policies
 # Note: the policy of the Gateway now applies to these routes too; in Envoy Gateway, this one replaced it
 apiVersion: haptic.rs/v1alpha1
 kind: RoutePolicy
@@ -130,7 +130,6 @@ spec:
     claim: sub
 ---
 # From SecurityPolicy shop/credentials
-# NOT CONVERTED: the protocol of spec.extAuth: authUrl sends GET with all headers, names the original request in X-Original-Method and X-Original-URL, and passes no redirect to the client; set authSignin for a login page
 # Note: copy the key .htpasswd of Secret readers to the key auth; until then the routes are closed
 # Note: the policy of the Gateway now applies to these routes too; in Envoy Gateway, this one replaced it
 apiVersion: haptic.rs/v1alpha1
@@ -152,6 +151,7 @@ spec:
   authUrl: http://porter.shop.svc:9000/check$request_uri
   authResponseHeaders:
   - X-User
+  authProtocol: envoy
 ---
 # From SecurityPolicy shop/grpc-authorization
 # NOT CONVERTED: spec.extAuth

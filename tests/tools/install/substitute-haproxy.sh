@@ -26,5 +26,7 @@ ldd "$binary" | awk '$3 ~ /^\// {print $3}' | xargs cp -L -t "$home/lib"
 cp -L "$loader" "$(find "$(dirname "$(realpath "$loader")")" -name libgcc_s.so.1 -print -quit)" "$home/lib"
 patchelf --set-interpreter "$home/lib/${loader##*/}" --force-rpath --set-rpath "$home/lib" "$home/haproxy"
 
-for version in 3.0 3.2 3.4; do ln -s "$root/$version/haproxy" "$root/bin/haproxy-$version"; done
+# The copies are for images. A binary finds its libraries only in its first place.
+for version in 3.0 3.2; do ln -s "$installed/$version/haproxy" "$root/bin/haproxy-$version"; done
+ln -s "$home/haproxy" "$root/bin/haproxy-3.4"
 echo "substitute-haproxy: in place of 3.4, the tests run $("$home/haproxy" -v | sed -n 1p)"

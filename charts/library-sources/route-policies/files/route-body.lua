@@ -34,9 +34,12 @@ function BodyLimit:http_payload(txn, message)
   if message:is_resp() then return end
   self.remaining = self.remaining - (message:body() or ""):len()
   if self.remaining >= 0 then return end
-  if self.action ~= "abort" then return txn:set_var("txn.too_large", 1) end
-  -- HAProxy calls this again after a reply. A second reply crashes 3.5, and the excess must not be forwarded.
-  if self.has_replied then return 0 end
+  if self.action ~= "abort" then
+    txn:set_var("txn.too_large", 1)
+    return
+  end
+  -- HAProxy calls this again after a reply. A second reply crashes 3.5.
+  if self.has_replied then return filter.ERROR end
   self.has_replied = true
   txn:done(txn:reply({ status = 413 }))
 end

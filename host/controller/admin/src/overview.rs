@@ -282,7 +282,7 @@ impl Overview {
     /// Returns what the pods report about objects. Only the leader knows that.
     pub(crate) fn pod_findings(&self) -> Vec<haptic_model::Finding> {
         let iteration = self.0.iteration.read().clone();
-        if !is_leader(iteration.as_ref()) {
+        if !is_leader(iteration.as_deref()) {
             return Vec::new();
         }
         self.0.record.lock().failed_checks()

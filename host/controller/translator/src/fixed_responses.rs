@@ -2,13 +2,7 @@
 
 use route_model::{FixedResponse, Fragments};
 
-use crate::{
-    options::Options,
-    translation::{Collection, Translation},
-};
-
-/// Has an entry while a body is stored. The frontends then have the rule that sends it.
-const STORED_BODIES: Collection<(String,), bool> = Collection::new("_stored-bodies");
+use crate::{options::Options, translation::Translation};
 
 /// The size of an error page.
 pub(crate) const MAX_BODY_BYTES: usize = 128 * 1024;
@@ -28,7 +22,6 @@ pub(crate) fn store_long(translation: &mut Translation, options: &mut Options) -
     for (key, fragment) in fragments {
         translation.map_entry("routes.map", &key, &fragment);
     }
-    STORED_BODIES.insert(translation, ("any",));
 
     options.fixed_response_body = Some(format!("{REFERENCE_MARK}{keys}"));
     Some(body)

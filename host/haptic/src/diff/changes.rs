@@ -12,6 +12,8 @@ use crate::routes::listed::{ListedRoute, RouteKey};
 /// A longer value of an option is not shown.
 const MAX_SHOWN_BYTES: usize = 80;
 
+type Describe = fn(&ListedRoute) -> String;
+
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RouteChange {
@@ -128,7 +130,7 @@ impl RouteChange {
     }
 
     fn between(old: &[&ListedRoute], new: &[&ListedRoute]) -> Option<Self> {
-        let parts: [(&str, fn(&ListedRoute) -> String); 5] = [
+        let parts: [(&str, Describe); 5] = [
             ("", ListedRoute::access),
             ("state ", |line| line.state().to_owned()),
             ("backend ", ListedRoute::backends),

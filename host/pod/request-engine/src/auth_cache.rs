@@ -128,6 +128,7 @@ mod tests {
             status: 200,
             headers: Vec::new(),
             body: Some(vec![0; body_bytes]),
+            refusal: None,
         }
     }
 

@@ -45,9 +45,9 @@ struct Site {
 async fn no_ordinary_commit_opens_a_route_or_gives_404() -> Result<()> {
     let _guard = exclusive().await;
     let site = Site::start().await?;
-    let servers = Servers::start(site.directory.path(), site.env.cluster().kubeconfig().as_ref())?;
+    let servers = Servers::start(site.directory.path(), site.env.cluster().kubeconfig())?;
     let [crds, haptic, routes] = site.applications(&servers)?;
-    site.env.apply(&[crds, haptic]).await?;
+    site.env.cluster().apply_text(&format!("{crds}\n{haptic}")).await?;
     site.wait_for("haptic", None, is_synced_and_healthy).await?;
     let tunnel = site.env.cluster().tunnel("haptic-haproxy.haptic.svc:80").await?;
     let haproxy = Some(tunnel.address());
@@ -55,7 +55,7 @@ async fn no_ordinary_commit_opens_a_route_or_gives_404() -> Result<()> {
     // The Application is healthy only if the canary has an address too.
     let mut shop = SHOP.replace(POLICY, POLICY_IN_WAVE);
     site.write_commit(&shop)?;
-    site.env.apply(&[routes]).await?;
+    site.env.cluster().apply_text(&routes.to_string()).await?;
     let statuses = site.wait_for("shop", haproxy, is_synced_and_healthy).await?;
     assert!(statuses.is_subset(&[403, 404].into()), "{statuses:?}");
 
@@ -128,8 +128,9 @@ impl Site {
             "apiVersion": "argoproj.io/v1alpha1", "kind": "AppProject", "metadata": { "name": "default", "namespace": "argocd" },
             "spec": { "sourceRepos": ["*"], "destinations": [{ "server": "*", "namespace": "*" }], "clusterResourceWhitelist": anything },
         });
-        env.apply(&[project]).await?;
-        env.apply(&recipe("Check the result")?).await?;
+        for object in recipe("Check the result")?.iter().chain([&project]) {
+            cluster.apply_text(&object.to_string()).await?;
+        }
 
         let directory = tempfile::tempdir()?;
         let site = Self { env, directory };

@@ -225,7 +225,9 @@
     template: |
       {% set patterns = file("block-user-agents.list", blocked_user_agents | join("\n")) %}
       http-request deny if { req.fhdr(user-agent) -m reg -f {{ patterns }} }
-      http-request deny if !{ req.fhdr(user-agent) -m found } { str() -m reg -f {{ patterns }} }
+      {# HAProxy 3.5 matches no pattern against empty text, so these match the nothing before a line feed. #}
+      {% set of_nothing = blocked_user_agents | map("regex_replace", "^(.*)$", "(?:${1})^") | join("\n") %}
+      http-request deny if !{ req.fhdr(user-agent) -m len gt 0 } { bin(0a) -m reg -f {{ file("block-user-agents-empty.list", of_nothing) }} }
 - keys: [block-referers]
   settings: [blocked_referers]
   form: map-keys
@@ -234,7 +236,9 @@
     template: |
       {% set patterns = file("block-referers.list", blocked_referers | join("\n")) %}
       http-request deny if { req.fhdr(referer) -m reg -f {{ patterns }} }
-      http-request deny if !{ req.fhdr(referer) -m found } { str() -m reg -f {{ patterns }} }
+      {# HAProxy 3.5 matches no pattern against empty text, so these match the nothing before a line feed. #}
+      {% set of_nothing = blocked_referers | map("regex_replace", "^(.*)$", "(?:${1})^") | join("\n") %}
+      http-request deny if !{ req.fhdr(referer) -m len gt 0 } { bin(0a) -m reg -f {{ file("block-referers-empty.list", of_nothing) }} }
 - keys: [no-auth-locations, no-tls-redirect-locations]
   same: [/.well-known/acme-challenge]
   affects: listed-paths

@@ -59,7 +59,8 @@ fn find_empty(config: &str) -> BTreeSet<String> {
                 current.clear();
                 false
             }
-            ["server" | "stick-table" | "redirect", ..] => true,
+            ["server", ref rest @ ..] => !rest.contains(&"disabled"),
+            ["stick-table" | "redirect", ..] => true,
             ["http-request" | "tcp-request", ref rest @ ..] => {
                 let responds =
                     |word: &&str| ["return", "deny", "redirect", "use-service", "reject", "tarpit"].contains(word);
@@ -97,7 +98,7 @@ listen app\n  bind :80\n  http-request deny if { path /admin }
 backend web\n  server one 192.0.2.1:80
 backend counters\n  stick-table type ip size 1k
 backend closed\n  http-request return status 404
-backend gone
+backend gone\n  server no-endpoints 127.0.0.1:1 disabled
 peers mesh\n  server one 192.0.2.1:1024
 ";
         assert_eq!(find_empty(config), ["app".to_owned(), "gone".to_owned()].into());

@@ -28,6 +28,10 @@ struct Word<'a> {
     host: String,
     /// `None` if the word is no URL.
     url: Option<TracedUrl>,
+    /// Whether it has a scheme, and so can be nothing but a URL.
+    has_scheme: bool,
+    /// An Ingress often has the name of its Service. The name then means the Service only beside the word `Service`.
+    may_name_service: bool,
     /// The objects of this name that have no route of their own, such as a canary, with their `spec`.
     companions: Vec<(&'a ObjectRef, Value)>,
 }
@@ -45,7 +49,14 @@ struct TracedUrl {
 impl RouteList {
     pub fn search(&self, query: &str, explainer: Explainer<'_>, facts: CurrentFacts<'_>) -> RouteMatches<'_> {
         let words: BTreeSet<_> = query.split_whitespace().take(MAX_WORDS).collect();
-        let words: Vec<_> = words.into_iter().map(|text| Word::new(text, self, explainer)).collect();
+        let mut words: Vec<_> = words.into_iter().map(|text| Word::new(text, self, explainer)).collect();
+        let is_service = |word: &Word<'_>| self.routes().flat_map(services).any(|service| service == word.text);
+        if words.iter().any(|word| word.text == "service") && words.iter().any(is_service) {
+            words.retain(|word| word.text != "service");
+            for word in &mut words {
+                word.may_name_service = true;
+            }
+        }
 
         let mut routes = Vec::new();
         let mut states = BTreeMap::new();
@@ -74,6 +85,11 @@ impl RouteList {
     }
 }
 
+fn services(route: &ListedRoute) -> impl Iterator<Item = &str> {
+    let targets = route.targets.iter().chain(&route.dependencies);
+    targets.filter_map(|target| target.service.as_deref())
+}
+
 /// Returns the lower-case text of a route that does not change with its state.
 pub(super) fn searchable_text(route: &ListedRoute, findings: &[Finding]) -> String {
     let mut texts = vec![format!("{}{}", route.host, route.path), route.matching.clone()];
@@ -81,8 +97,6 @@ pub(super) fn searchable_text(route: &ListedRoute, findings: &[Finding]) -> Stri
     texts.extend(route.listener.clone());
     texts.extend(route.conditions.iter().chain(&route.policies).cloned());
     texts.extend(route.backends().map(str::to_owned));
-    let services = route.targets.iter().chain(&route.dependencies);
-    texts.extend(services.filter_map(|target| Some(target.service_reference()?.to_string())));
 
     let mut tags = BTreeSet::new();
     for finding in findings {
@@ -105,12 +119,15 @@ impl<'a> Word<'a> {
         let text = written.split_once("://").map_or(written, |(_, rest)| rest);
         // `shop/web` names an object.
         let has_host = request.host.contains('.') || list.routes().any(|route| route.host == request.host);
-        let is_url = written.contains("://") || (has_host && text.contains('/'));
+        let has_scheme = written.contains("://");
+        let is_url = has_scheme || (has_host && text.contains('/'));
 
         let text = &*text.to_lowercase();
         let mut word = Self {
             text: text.to_owned(),
             url: is_url.then(|| TracedUrl::new(&request, explainer)),
+            has_scheme,
+            may_name_service: true,
             host: request.host,
             companions: Vec::new(),
         };
@@ -120,6 +137,7 @@ impl<'a> Word<'a> {
         for object in list.kinds.iter().flat_map(|kind| snapshot.objects_by_kind(kind)) {
             let reference = object.reference();
             let is_named = *reference.name == *name && (namespace.is_empty() || *reference.namespace == *namespace);
+            word.may_name_service &= !is_named;
             if is_named && !list.has_routes_of(reference) {
                 word.companions.push((reference, field(object, &["spec"])));
             }
@@ -128,7 +146,16 @@ impl<'a> Word<'a> {
     }
 
     fn matches(&self, route: &ListedRoute, text: &str, status: &RouteStatus) -> bool {
-        text.contains(&self.text) || self.is_tag(status) || self.is_address(route) || self.is_companion(route)
+        if self.has_scheme {
+            return self.is_address(route);
+        }
+
+        let is_service = self.may_name_service && services(route).any(|service| service == self.text);
+        is_service
+            || text.contains(&self.text)
+            || self.is_tag(status)
+            || self.is_address(route)
+            || self.is_companion(route)
     }
 
     fn is_tag(&self, status: &RouteStatus) -> bool {
@@ -171,9 +198,17 @@ impl<'a> Word<'a> {
 impl TracedUrl {
     fn new(request: &RouteQuery, explainer: Explainer<'_>) -> Self {
         let result = explainer.route(request);
-        let entries = InputEntry::read_all(&route_maps(), explainer.rendered);
-        let matching = entries.iter().filter(|entry| result.has_entry(entry));
-        let entries = matching.map(|entry| entry.number).collect();
+        let all = InputEntry::read_all(&route_maps(), explainer.rendered);
+
+        let mut entries = BTreeSet::new();
+        for matching in all.iter().filter(|entry| result.has_entry(entry)) {
+            entries.insert(matching.number);
+            // A route with entries in several maps is listed under its first.
+            let declared = matching.to_declared();
+            let of_owner = all.iter().filter(|entry| entry.owner_number == matching.owner_number);
+            let first = of_owner.filter(|entry| entry.to_declared().implies(&declared));
+            entries.extend(first.map(|entry| entry.number));
+        }
 
         let of_listeners = result
             .trace

@@ -21,6 +21,16 @@ pub struct EntryDecoder {
     implied: BTreeSet<(String, String, String)>,
 }
 
+impl DeclaredEntry {
+    /// Returns whether `other` is a further entry of this one's route.
+    pub fn implies(&self, other: &Self) -> bool {
+        let implied = implied_entries(self);
+        implied
+            .iter()
+            .any(|(map, key, _)| *map == other.map && *key == other.key)
+    }
+}
+
 impl EntryDecoder {
     pub fn new(entries: &[DeclaredEntry]) -> Self {
         let mut implied = BTreeSet::new();

@@ -10,7 +10,7 @@ const MAX_BYTES: usize = 64 << 10;
 const MAX_WAITING: usize = 8;
 
 /// The beginnings of messages that every start, reload, runtime change or stop causes.
-const ROUTINE_STARTS: [&str; 8] = [
+const ROUTINE_STARTS: [&str; 9] = [
     "haproxy version is ",
     "path to executable is ",
     "Initializing new worker ",
@@ -19,6 +19,8 @@ const ROUTINE_STARTS: [&str; 8] = [
     "Reloading HAProxy",
     "Exiting Master process",
     "All workers exited.",
+    // The master of HAProxy 3.5 reads no rules, so it says this even if one needs the option.
+    "Option 'expose-experimental-directives' is set",
 ];
 /// Parts of such messages. Code 143 follows a SIGTERM, which the agent logs itself when it sends one.
 const ROUTINE_PARTS: [&str; 15] = [

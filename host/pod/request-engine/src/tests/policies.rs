@@ -224,6 +224,7 @@ fn an_outer_login_decides_first_and_keeps_its_headers() {
         status: 200,
         headers: vec![field("x-user", "ann")],
         body: None,
+        refusal: None,
     });
     let admitted = forward(world.decide(&route, request));
     assert_eq!(
@@ -328,6 +329,7 @@ fn a_connection_limit_counts_only_what_an_outer_login_admits_and_reads_its_heade
         status: 200,
         headers: vec![field("x-client", "192.0.2.1")],
         body: None,
+        refusal: None,
     });
     forward(world.decide(&route, request));
     assert!(
@@ -378,6 +380,7 @@ fn a_grpc_error_is_no_approval_and_an_authentication_request_gets_none() {
         status: 200,
         headers: vec![field("grpc-status", "7")],
         body: None,
+        refusal: None,
     });
     assert_eq!(
         outcome(world, &target(json!({}), json!({ "auth": auth(json!({})) })), "GET /"),

@@ -4,6 +4,7 @@ use std::process::{Command, Output};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{binary, eventually};
+use haptic_haproxy::version::HaproxyBinary;
 use serde_json::Value;
 
 use super::pod::Pod;
@@ -50,11 +51,7 @@ async fn reports_state_and_health_over_the_local_socket() -> Result<()> {
         state["applied_plan"].is_string() && state["applied_plan"] == state["running_plan"],
         "{state}"
     );
-    ensure!(
-        state["haproxy"]["version"]
-            .as_str()
-            .is_some_and(|version| version.starts_with("3.4")),
-        "{state}"
-    );
+    let installed = HaproxyBinary::probe(&pod.haproxy.path)?;
+    ensure!(state["haproxy"]["version"] == installed.version, "{state}");
     Ok(())
 }

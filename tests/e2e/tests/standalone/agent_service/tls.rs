@@ -8,7 +8,8 @@ use haptic_agent_api::{
     tls::{ClientIdentity, Credentials},
 };
 use haptic_e2e::{Authority, Echo, Subject, binary, eventually, get};
-use haptic_model::{MinorVersion, Mode};
+use haptic_haproxy::version::HaproxyBinary;
+use haptic_model::Mode;
 
 use super::pod::{Pod, controller};
 
@@ -58,11 +59,11 @@ async fn applies_over_tls_and_updates_readiness() -> Result<()> {
         state.applied_plan == Some(applied.plan_id) && state.running_plan == state.applied_plan,
         "{state:?}"
     );
+    let installed = HaproxyBinary::probe(&pod.haproxy.path)?;
     ensure!(
-        state
-            .haproxy
-            .is_some_and(|haproxy| haproxy.minor == MinorVersion::new(3, 4)),
-        "expected HAProxy 3.4"
+        state.haproxy.is_some_and(|haproxy| haproxy.minor == installed.minor),
+        "expected HAProxy {}",
+        installed.version
     );
 
     // A rejected file set leaves the active configuration unchanged.

@@ -207,6 +207,13 @@ async fn headers_blocked_clients_and_the_namespace_behave_as_before() -> Result<
         403,
         "without a Referer"
     );
+    for (header, status) in [("User-Agent:", 200), ("User-Agent;", 200), ("Referer;", 403)] {
+        let mut request = shop.curl("app.example", "/").header(header);
+        if !header.starts_with("Referer") {
+            request = request.header("Referer: https://a.example/");
+        }
+        assert_eq!(request.send().await?.status, status, "{header}");
+    }
     assert_eq!(request("foreign.example").send().await?.status, 404);
     Ok(())
 }
