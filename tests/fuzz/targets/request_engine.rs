@@ -170,6 +170,7 @@ impl Environment for Maps<'_> {
             status,
             headers: self.headers.clone(),
             body: None,
+            refusal: None,
         })))
     }
 

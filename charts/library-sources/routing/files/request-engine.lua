@@ -78,7 +78,8 @@ end
 
 -- The engine of a 0.6.0 agent decides only on requests, so it gets the facts of `GET /` from the connection's client.
 local function admit_as_request(txn)
-  local facts = "decision decision\n%s\n0\n\n1\n1.1\n\nGET\n1\n0\n0\n0\n1\n\n\nhttp\n\n\ntcp\n%s\n%s\n\n\n\n:\n1:/\n:\n/\n/\n2\n\r\n"
+  local facts = "decision decision\n%s\n0\n\n1\n1.1\n\nGET\n1\n0\n0\n0\n1\n\n\nhttp\n\n\ntcp\n%s\n%s\n"
+    .. "\n\n\n:\n1:/\n:\n/\n/\n2\n\r\n"
   -- A converter cannot count, so the connection limit waits for the new agent.
   local filters = txn:get_var("txn.filters"):gsub(',"limits":%b{}', ""):gsub('"limits":%b{},?', "")
   local result = engine.convert(facts:format(txn.sf:src(), txn:get_var("txn.route"), filters))

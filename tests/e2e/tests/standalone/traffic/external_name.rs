@@ -10,7 +10,9 @@ use std::{
 };
 
 use anyhow::Result;
-use haptic_e2e::{Echo, HaproxyBuild, Haptic, Load, RunOptions, Shop, Target, ingress, on_haproxy, serve_dns};
+use haptic_e2e::{
+    Echo, HaproxyBuild, Haptic, Load, RunOptions, Shop, Target, eventually, ingress, on_haproxy, serve_dns,
+};
 use serde_json::{Value, json};
 use tokio::{net::UdpSocket, task::JoinSet};
 
@@ -294,7 +296,7 @@ async fn refused_servers(haproxy: HaproxyBuild) -> Result<()> {
     shop.configure(&settings(&["vault.example"]))?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
 
-    for (host, status, reason, finding) in [
+    for (host, status, reason, [object, advice]) in [
         (
             "nas.test",
             503,
@@ -318,7 +320,11 @@ async fn refused_servers(haproxy: HaproxyBuild) -> Result<()> {
         haptic
             .wait_for_message(0, &[host, &format!(r#""reason":"{reason}""#)])
             .await;
-        haptic.wait_for_message(0, &finding).await;
+        eventually(object, async || {
+            let findings = haptic.status("objects").ok()?[object].to_string();
+            findings.contains(advice).then_some(())
+        })
+        .await;
     }
 
     shop.configure(&settings(&["nas.example"]))?;
