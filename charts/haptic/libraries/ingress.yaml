@@ -452,7 +452,7 @@ spec:
         {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
         http-request deny deny_status 503 if { {{ port | literal }},concat() -m reg "^(${HAPTIC_OWN_PORTS-0}|{{ own[0] }}|{{ own[1] }})\$" } { {{ local | split | words }} } !{ var(txn.own_host) -m found }
         {% endfor %}
-        http-after-response set-var(txn.haptic_reason,ifnotexists) str(untrusted_certificate) if { status 503 } { bc_err_name -m str SSL_CA_FAIL SSL_CRT_FAIL SSL_MISMATCH SSL_MISMATCH_SNI }
+        http-after-response set-var(txn.haptic_reason,ifnotexists) str(untrusted_certificate) if { status 503 } { ssl_bc_err_str -m end 'certificate verify failed' }
     _each-ingress:
       template: |
         {% from "ingress-classes" import each_ingress %}

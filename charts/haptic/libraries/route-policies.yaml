@@ -63,7 +63,7 @@ spec:
       template: |
         # A Service may have the pages for the backend's errors.
         http-response lua.replace_error if { var(txn.replaces_errors) -m found }
-        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if { var(txn.decision) -m beg reply= }
+        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if { var(txn.decision) -m beg reply= } !{ var(txn.stored_reply) -m found }
     _policy-waits:
       template: |
         {# The steps that the engine cannot do. The rules have no loop, so each object that may need a step has its own rules. #}
