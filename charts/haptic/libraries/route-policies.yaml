@@ -63,7 +63,8 @@ spec:
       template: |
         # A Service may have the pages for the backend's errors.
         http-response lua.replace_error if { var(txn.replaces_errors) -m found }
-        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if { var(txn.decision) -m beg reply= } !{ var(txn.stored_reply) -m found }
+        {# A long fixed response comes from a service, so it passes these rules too, and has its body already. #}
+        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if { var(txn.decision) -m reg ^reply=...:(?!fixed_) }
     _policy-waits:
       template: |
         {# The steps that the engine cannot do. The rules have no loop, so each object that may need a step has its own rules. #}
@@ -139,6 +140,8 @@ spec:
         {% endfor %}
         http-reuse always
         retry-on conn-failure empty-response
+        {# A port has one server. A redispatch would find no other, and lose the cause of the failure. #}
+        no option redispatch
         http-request disable-l7-retry unless { method GET HEAD OPTIONS }
         http-request set-var(txn.remote) req.fhdr(x-haptic-remote),field(1,|)
         http-request set-var(txn.address) req.fhdr(x-haptic-remote),field(3,|),ipmask(32,128)
