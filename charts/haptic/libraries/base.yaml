@@ -751,7 +751,7 @@ spec:
       template: |
         {% for status, page in error_pages | dictsort if page | dig("replace_backend_responses") %}
         http-response return status {{ status }} default-errorfiles if { status {{ status }} }
-          {%- if condition == "unreviewed" %} !{ var(txn.response_checks) -m found }{% elif condition %} !{ var(txn.decision) -m beg reply= }{% endif +%}
+          {%- if condition == "unreviewed" %} !{ var(txn.response_checks) -m found }{% elif condition %} !{ var(txn.decision) -m beg reply= stored= }{% endif +%}
         {% endfor %}
     _span-record:
       template: |

@@ -32,9 +32,8 @@ spec:
         function BodyLimit:http_headers(txn, message)
           if message:is_resp() then
             if self.action == "abort" then send_reason(txn, message) else restore_reason(txn, message) end
-          end
-          -- If only one direction is filtered, HAProxy stalls bidirectional streams. The bandwidth limit filters the response.
-          if not message:is_resp() then
+          else
+            -- If only one direction is filtered, HAProxy stalls bidirectional streams. The bandwidth limit filters the response.
             self.remaining = tonumber(txn:get_var("txn.body_limit")) or txn:get_var("txn.bandwidth") and math.huge
           end
           if self.remaining then filter.register_data_filter(self, message.channel) end
@@ -63,8 +62,7 @@ spec:
       template: |
         # A Service may have the pages for the backend's errors.
         http-response lua.replace_error if { var(txn.replaces_errors) -m found }
-        {# A long fixed response comes from a service, so it passes these rules too, and has its body already. #}
-        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if { var(txn.decision) -m reg ^reply=...:(?!fixed_) }
+        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if { var(txn.decision) -m beg reply= }
     _policy-waits:
       template: |
         {# The steps that the engine cannot do. The rules have no loop, so each object that may need a step has its own rules. #}

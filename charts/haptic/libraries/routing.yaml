@@ -113,19 +113,15 @@ spec:
     haptic-pages.lua:
       template: |
         -- Sends an error page from `tcp-response`, which rules cannot do.
-        --
         -- `txn:done(reply)` evaluates the `http-after-response` rules, and a script that they start cannot run in the busy Lua context.
         -- A stream has one context for `lua-load`, which this file needs, and another for `lua-load-per-thread`, which such scripts need.
-        local PAGE_FILE = "{% set page = error_pages | dig('502') or {} %}{{ file('error-502.body', page.body) if page else '' }}"
-        local PAGE_TYPE = "{{ (page | dig('content_type') or 'text/html; charset=utf-8') | url_encode }}"
+        local PAGE_FILE = "{% from '_bad-gateway-page' import page %}{{ file('error-502.body', page.body) }}"
+        local PAGE_TYPE = "{{ page.content_type | url_encode }}"
 
-        local headers = { ["content-type"] = { "text/html" }, ["cache-control"] = { "no-cache" } }
-        local body = "<html><body><h1>502 Bad Gateway</h1>\nThe server returned an invalid or incomplete response.\n</body></html>\n"
-        if PAGE_FILE ~= "" then
-          local file <close> = assert(io.open(PAGE_FILE, "rb"))
-          local content_type = PAGE_TYPE:gsub("%%(%x%x)", function(digits) return string.char(tonumber(digits, 16)) end)
-          headers, body = { ["content-type"] = { content_type }, ["cache-control"] = { "no-store" } }, assert(file:read("a"))
-        end
+        local file <close> = assert(io.open(PAGE_FILE, "rb"))
+        local content_type = PAGE_TYPE:gsub("%%(%x%x)", function(digits) return string.char(tonumber(digits, 16)) end)
+        local headers = { ["content-type"] = { content_type }, ["cache-control"] = { "{{ page.cache_control }}" } }
+        local body = assert(file:read("a"))
 
         core.register_action("haptic_send_502", { "tcp-res" }, function(txn)
           local reply = txn:reply({ status = 502, headers = headers, body = body })
@@ -216,19 +212,14 @@ spec:
           end
         end
 
-        -- The engine of a 0.6.0 agent decides only on requests, so it gets the facts of `GET /` from the connection's client.
-        local function admit_as_request(txn)
-          local facts = "decision decision\n%s\n0\n\n1\n1.1\n\nGET\n1\n0\n0\n0\n1\n\n\nhttp\n\n\ntcp\n%s\n%s\n"
-            .. "\n\n\n:\n1:/\n:\n/\n/\n2\n\r\n"
-          -- A converter cannot count, so the connection limit waits for the new agent.
-          local filters = txn:get_var("txn.filters"):gsub(',"limits":%b{}', ""):gsub('"limits":%b{},?', "")
-          local result = engine.convert(facts:format(txn.sf:src(), txn:get_var("txn.route"), filters))
-          if result:find("^forward") then txn:set_var("txn.is_admitted", 1) end
+        -- A 0.6.0 agent has no `admit_connection`. As in that release, an address list closes the route, and a limit has no effect.
+        local function admit_without_list(txn)
+          if not txn:get_var("txn.filters"):find('"addresses"') then txn:set_var("txn.is_admitted", 1) end
         end
 
         core.register_converters("try_decision", engine.convert)
         core.register_action("find_route", { "tcp-req" }, action(engine.route_connection))
-        core.register_action("admit_connection", { "tcp-req" }, engine.admit_connection or admit_as_request)
+        core.register_action("admit_connection", { "tcp-req" }, engine.admit_connection or admit_without_list)
         core.register_action("decide", { "http-req" }, action(engine.decide))
         core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
         core.register_action("review_response", { "http-res" }, engine.review_response)
@@ -238,7 +229,6 @@ spec:
         -- A rule cannot send a body that exceeds a buffer. The rules for responses set the status and the headers.
         core.register_service("send_stored_reply", "http", function(applet)
           local body = engine.stored_body(applet:get_var("txn.stored_reply"))
-          applet:set_status(200)
           applet:add_header("content-length", tostring(#body))
           applet:start_response()
           applet:send(body)
@@ -246,12 +236,6 @@ spec:
 
         core.register_action("set_reply_status", { "http-after-res" }, function(txn)
           txn.http:res_set_status(tonumber(txn:get_var("txn.decision"):match("%d+")))
-        end)
-
-        -- The agent calls this for an idle tunnel that the client has closed, on which `shutdown session` has no effect.
-        local END_INPUT_USAGE = "haptic end-input <fd> <port> : end a half-closed tunnel"
-        core.register_cli({ "haptic", "end-input" }, END_INPUT_USAGE, function(_, _, _, socket, port)
-          engine.end_input(tonumber(socket), tonumber(port))
         end)
     route-deadlines.lua:
       template: |
@@ -392,6 +376,19 @@ spec:
         # HAProxy can send a request to another HTTP/2 server only if it holds all of it.
         http-request wait-for-body time {{ client_timeout }} at-least 1 if { req.fhdr(expect) -m str -i 100-continue }
         http-request lua.haptic_await_message unless { internal.htx.has_eom }
+    _bad-gateway-page:
+      template: |
+        {# The page that haptic-pages.lua sends: the operator's, or else a copy of HAProxy's. #}
+        {% set own = error_pages | dig("502") %}
+        {% set page = {
+          "body": own.body,
+          "content_type": own | dig("content_type") or "text/html; charset=utf-8",
+          "cache_control": "no-store",
+        } if own else {
+          "body": "<html><body><h1>502 Bad Gateway</h1>\nThe server returned an invalid or incomplete response.\n</body></html>\n",
+          "content_type": "text/html",
+          "cache_control": "no-cache",
+        } %}
     _decision-rules:
       template: |
         {# The rules that only the last call of the engine has. #}
@@ -1029,7 +1026,7 @@ spec:
       template: |
         {# This precedes all other rules for responses, so that they see the real status. #}
         # A rule needs a fixed status, so a reply of the engine gets its own afterwards.
-        http-after-response lua.set_reply_status if { var(txn.decision) -m beg reply= }
+        http-after-response lua.set_reply_status if { var(txn.decision) -m beg reply= stored= }
     global/00-buffer-size:
       template: |
         {# With the default of 1 KiB, few requests of browsers would fit the buffers of `defaults/00-small-buffers`. #}

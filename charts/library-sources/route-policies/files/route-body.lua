@@ -22,9 +22,8 @@ end
 function BodyLimit:http_headers(txn, message)
   if message:is_resp() then
     if self.action == "abort" then send_reason(txn, message) else restore_reason(txn, message) end
-  end
-  -- If only one direction is filtered, HAProxy stalls bidirectional streams. The bandwidth limit filters the response.
-  if not message:is_resp() then
+  else
+    -- If only one direction is filtered, HAProxy stalls bidirectional streams. The bandwidth limit filters the response.
     self.remaining = tonumber(txn:get_var("txn.body_limit")) or txn:get_var("txn.bandwidth") and math.huge
   end
   if self.remaining then filter.register_data_filter(self, message.channel) end

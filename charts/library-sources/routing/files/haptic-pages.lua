@@ -1,17 +1,13 @@
 -- Sends an error page from `tcp-response`, which rules cannot do.
---
 -- `txn:done(reply)` evaluates the `http-after-response` rules, and a script that they start cannot run in the busy Lua context.
 -- A stream has one context for `lua-load`, which this file needs, and another for `lua-load-per-thread`, which such scripts need.
-local PAGE_FILE = "{% set page = error_pages | dig('502') or {} %}{{ file('error-502.body', page.body) if page else '' }}"
-local PAGE_TYPE = "{{ (page | dig('content_type') or 'text/html; charset=utf-8') | url_encode }}"
+local PAGE_FILE = "{% from '_bad-gateway-page' import page %}{{ file('error-502.body', page.body) }}"
+local PAGE_TYPE = "{{ page.content_type | url_encode }}"
 
-local headers = { ["content-type"] = { "text/html" }, ["cache-control"] = { "no-cache" } }
-local body = "<html><body><h1>502 Bad Gateway</h1>\nThe server returned an invalid or incomplete response.\n</body></html>\n"
-if PAGE_FILE ~= "" then
-  local file <close> = assert(io.open(PAGE_FILE, "rb"))
-  local content_type = PAGE_TYPE:gsub("%%(%x%x)", function(digits) return string.char(tonumber(digits, 16)) end)
-  headers, body = { ["content-type"] = { content_type }, ["cache-control"] = { "no-store" } }, assert(file:read("a"))
-end
+local file <close> = assert(io.open(PAGE_FILE, "rb"))
+local content_type = PAGE_TYPE:gsub("%%(%x%x)", function(digits) return string.char(tonumber(digits, 16)) end)
+local headers = { ["content-type"] = { content_type }, ["cache-control"] = { "{{ page.cache_control }}" } }
+local body = assert(file:read("a"))
 
 core.register_action("haptic_send_502", { "tcp-res" }, function(txn)
   local reply = txn:reply({ status = 502, headers = headers, body = body })

@@ -76,19 +76,14 @@ local function action(step)
   end
 end
 
--- The engine of a 0.6.0 agent decides only on requests, so it gets the facts of `GET /` from the connection's client.
-local function admit_as_request(txn)
-  local facts = "decision decision\n%s\n0\n\n1\n1.1\n\nGET\n1\n0\n0\n0\n1\n\n\nhttp\n\n\ntcp\n%s\n%s\n"
-    .. "\n\n\n:\n1:/\n:\n/\n/\n2\n\r\n"
-  -- A converter cannot count, so the connection limit waits for the new agent.
-  local filters = txn:get_var("txn.filters"):gsub(',"limits":%b{}', ""):gsub('"limits":%b{},?', "")
-  local result = engine.convert(facts:format(txn.sf:src(), txn:get_var("txn.route"), filters))
-  if result:find("^forward") then txn:set_var("txn.is_admitted", 1) end
+-- A 0.6.0 agent has no `admit_connection`. As in that release, an address list closes the route, and a limit has no effect.
+local function admit_without_list(txn)
+  if not txn:get_var("txn.filters"):find('"addresses"') then txn:set_var("txn.is_admitted", 1) end
 end
 
 core.register_converters("try_decision", engine.convert)
 core.register_action("find_route", { "tcp-req" }, action(engine.route_connection))
-core.register_action("admit_connection", { "tcp-req" }, engine.admit_connection or admit_as_request)
+core.register_action("admit_connection", { "tcp-req" }, engine.admit_connection or admit_without_list)
 core.register_action("decide", { "http-req" }, action(engine.decide))
 core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
 core.register_action("review_response", { "http-res" }, engine.review_response)
@@ -98,7 +93,6 @@ core.register_action("edit_response", { "http-after-res" }, engine.edit_response
 -- A rule cannot send a body that exceeds a buffer. The rules for responses set the status and the headers.
 core.register_service("send_stored_reply", "http", function(applet)
   local body = engine.stored_body(applet:get_var("txn.stored_reply"))
-  applet:set_status(200)
   applet:add_header("content-length", tostring(#body))
   applet:start_response()
   applet:send(body)
@@ -106,10 +100,4 @@ end)
 
 core.register_action("set_reply_status", { "http-after-res" }, function(txn)
   txn.http:res_set_status(tonumber(txn:get_var("txn.decision"):match("%d+")))
-end)
-
--- The agent calls this for an idle tunnel that the client has closed, on which `shutdown session` has no effect.
-local END_INPUT_USAGE = "haptic end-input <fd> <port> : end a half-closed tunnel"
-core.register_cli({ "haptic", "end-input" }, END_INPUT_USAGE, function(_, _, _, socket, port)
-  engine.end_input(tonumber(socket), tonumber(port))
 end)

@@ -24,10 +24,10 @@ pub(crate) fn outcome(action: &Action) -> Cow<'static, str> {
 }
 
 pub(crate) fn outcome_of_reply(reply: &Reply) -> String {
-    let kind = if reply.body == ReplyBody::ErrorPage {
-        "page"
-    } else {
-        "reply"
+    let kind = match reply.body {
+        ReplyBody::ErrorPage => "page",
+        ReplyBody::Stored(_) => "stored",
+        ReplyBody::Text(_) => "reply",
     };
     format!("{kind}={}:{}", reply.status, reply.reason.name())
 }

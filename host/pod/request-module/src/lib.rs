@@ -31,7 +31,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use mlua::{ExternalResult as _, FromLuaMulti, Function, IntoLuaMulti, Lua, ObjectLike as _, Table};
+use mlua::{ExternalResult as _, FromLuaMulti, Function, IntoLuaMulti, Lua, ObjectLike as _, Table, Value};
 use request_engine::{Cache, Decision, Engine, EngineSettings, MapName, StageSettings};
 use serde::Deserialize;
 
@@ -103,6 +103,8 @@ fn start(lua: &Lua, (settings, max_headers): (String, usize)) -> mlua::Result<Ta
     }
 
     let worker = Rc::new(WorkerThread::new(lua, settings, max_headers)?);
+    register_end_input(lua, &worker.core)?;
+
     let mut sockets = backend_sockets::Scan::default();
     lua.create_table_from([
         ("convert", bind(lua, &worker, stages::convert)?),
@@ -114,18 +116,22 @@ fn start(lua: &Lua, (settings, max_headers): (String, usize)) -> mlua::Result<Ta
             "scan_sockets",
             lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?,
         ),
-        (
-            "end_input",
-            lua.create_function(|_, (socket, port)| {
-                backend_sockets::end_input(socket, port);
-                Ok(())
-            })?,
-        ),
         ("resume_upload", bind(lua, &worker, upload::resume)?),
         ("review_response", bind(lua, &worker, respond::review_response)?),
         ("replace_error", bind(lua, &worker, respond::replace_error)?),
         ("edit_response", bind(lua, &worker, respond::edit_response)?),
     ])
+}
+
+/// Adds the command with which the agent ends an idle tunnel that the client has closed. `shutdown session` has no effect on it.
+fn register_end_input(lua: &Lua, core: &Table) -> mlua::Result<()> {
+    const USAGE: &str = "haptic end-input <fd> <port> : end a half-closed tunnel";
+
+    let command = lua.create_function(|_, (_applet, _, _, socket, port): (Value, Value, Value, _, _)| {
+        backend_sockets::end_input(socket, port);
+        Ok(())
+    })?;
+    core.call_function("register_cli", (["haptic", "end-input"], USAGE, command))
 }
 
 fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(

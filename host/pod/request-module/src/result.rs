@@ -1,7 +1,8 @@
 //! Writes the result of a call for the rules of the snippet `_engine-call`.
 //!
 //! `txn.decision` has fields that spaces separate. The first is the outcome: `forward`, `reply=STATUS:REASON`,
-//! `page=STATUS:REASON`, `upload`, or `after-STAGE` if the call ends before the decision. `txn.edits` has the header edits.
+//! `page=STATUS:REASON`, `stored=STATUS:REASON` for a reply that a service streams, `upload`, or `after-STAGE` if the call
+//! ends before the decision. `txn.edits` has the header edits.
 //!
 //! The rules copy the last field to `txn.filters` unless it is empty. An action sets that variable itself, so its results
 //! end with an empty field.
