@@ -10,7 +10,8 @@ use std::{
 use haptic_agent_api::FailedCheck;
 use request_engine::Reason;
 
-const MAX_OBJECTS: usize = 100;
+/// The limit is for each namespace, so that one tenant cannot displace the findings of another.
+const MAX_LISTED_OBJECTS: usize = 20;
 /// Time without a refusal after which an object is no longer reported, as when it was deleted.
 const MAX_AGE: Duration = Duration::from_mins(10);
 /// Time without a refusal after which a backend's response counts as the repair. An object may have other paths that work.
@@ -43,10 +44,7 @@ impl Refusals {
     pub(crate) fn observe(&mut self, route: impl FnOnce() -> Vec<u8>, reason: Option<&[u8]>, now: Instant) {
         match reason.map(Reason::refusal_from_name) {
             Some(Some(refusal)) => {
-                let route = route();
-                if self.0.len() < MAX_OBJECTS || self.0.contains_key(&route) {
-                    self.0.insert(route, (refusal, now));
-                }
+                self.0.insert(route(), (refusal, now));
             }
             None if !self.0.is_empty() => {
                 let route = route();
@@ -60,8 +58,19 @@ impl Refusals {
 
     pub(crate) fn list(&mut self, now: Instant) -> Vec<FailedCheck> {
         self.0.retain(|_, (_, at)| now - *at < MAX_AGE);
-        let described = self.0.iter().map(|(route, (reason, _))| describe(route, *reason));
-        described.flatten().collect()
+
+        let mut by_tenant: BTreeMap<String, Vec<FailedCheck>> = BTreeMap::new();
+        for check in self
+            .0
+            .iter()
+            .filter_map(|(route, (reason, _))| describe(route, *reason))
+        {
+            let listed = by_tenant.entry(check.tenant.clone()).or_default();
+            if listed.len() < MAX_LISTED_OBJECTS {
+                listed.push(check);
+            }
+        }
+        by_tenant.into_values().flatten().collect()
     }
 }
 
@@ -88,5 +97,19 @@ mod tests {
         let route = "HTTPRoute/shop/web";
         assert_eq!(owners_after(route, Some("untrusted_certificate"), 5), "HTTPRoute/web");
         assert_eq!(owners_after("shop/other", None, 605), "");
+    }
+
+    #[test]
+    fn many_refusals_of_one_namespace_do_not_hide_those_of_another() {
+        let now = Instant::now();
+        let mut refusals = Refusals::default();
+        let routes = (0..500).map(|number| format!("blog/post-{number}"));
+        for route in routes.chain(["shop/nas".to_owned()]) {
+            refusals.observe(|| route.into(), Some(b"private_destination"), now);
+        }
+
+        let listed = refusals.list(now);
+        assert_eq!(listed.len(), MAX_LISTED_OBJECTS + 1);
+        assert!(listed.iter().any(|check| check.tenant == "shop"));
     }
 }
