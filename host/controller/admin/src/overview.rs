@@ -112,6 +112,20 @@ struct Inner {
     backends_read: AtomicUsize,
 }
 
+// === impl IterationInfo ===
+
+impl IterationInfo {
+    fn explain<T>(&self, render: &Render, query: impl FnOnce(Explainer<'_>) -> T) -> T {
+        let compiled = self.compiled.get();
+        query(Explainer {
+            rendered: &render.output.rendered,
+            snapshot: &render.snapshot,
+            renderer: &compiled.pipeline.renderer,
+            sources: &compiled.sources,
+        })
+    }
+}
+
 // === impl Overview ===
 
 impl Overview {
@@ -264,14 +278,7 @@ impl Overview {
     pub fn explain<T>(&self, query: impl FnOnce(Explainer<'_>) -> T) -> Option<T> {
         let iteration = self.0.iteration.read().clone()?;
         let render = self.0.record.lock().searchable_render(is_leader(Some(&iteration)))?;
-        let compiled = iteration.compiled.get();
-        let explainer = Explainer {
-            rendered: &render.output.rendered,
-            snapshot: &render.snapshot,
-            renderer: &compiled.pipeline.renderer,
-            sources: &compiled.sources,
-        };
-        Some(query(explainer))
+        Some(iteration.explain(&render, query))
     }
 
     /// Returns `None` before [`Self::init`].
@@ -303,14 +310,9 @@ impl Overview {
             faults,
             pod_findings: &pod_findings,
         };
-        let compiled = iteration.compiled.get();
-        let explainer = Explainer {
-            rendered: &render.output.rendered,
-            snapshot: &render.snapshot,
-            renderer: &compiled.pipeline.renderer,
-            sources: &compiled.sources,
-        };
-        let mut routes = RoutePage::new(&list, explainer, (query, page), facts);
+        let mut routes = iteration.explain(&render, |explainer| {
+            RoutePage::new(&list, explainer, (query, page), facts)
+        });
         routes.deployed = is_running;
         Some(routes)
     }

@@ -89,7 +89,7 @@ async fn no_team_removes_the_login_of_the_platform() -> Result<()> {
             get(tunnel.address(), &host, "/")
                 .await
                 .ok()
-                .filter(|it| it.status == status)
+                .filter(|response| response.status == status)
         };
         eventually(&format!("{status} from {host}"), response).await
     };
@@ -130,7 +130,7 @@ async fn no_team_removes_the_login_of_the_platform() -> Result<()> {
         get(tunnel.address(), "pr-7.test", "/")
             .await
             .ok()
-            .filter(|it| it.status != 404)
+            .filter(|response| response.status != 404)
     };
     assert_eq!(eventually("the preview", routed).await.status, 401);
 
