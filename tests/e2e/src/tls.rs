@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use rustls::{
     ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature},
+    crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
 };
 
@@ -70,7 +70,7 @@ pub async fn server_certificate(address: SocketAddr, identity: &Issued) -> Resul
 /// Returns a client configuration that accepts any server certificate and presents `identity`.
 pub fn client_config(identity: Option<&Issued>) -> Result<ClientConfig> {
     // A system's OpenSSL configuration can make HAProxy prefer P-384, which takes several times as much CPU time.
-    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
+    let kx_groups = vec![aws_lc_rs::kx_group::X25519, aws_lc_rs::kx_group::SECP256R1];
     let provider = Arc::new(CryptoProvider {
         kx_groups,
         ..haptic_x509::crypto_provider()

@@ -1,8 +1,8 @@
 //! Describes the certificate that a controller presents.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use haptic_util::{join, truncate};
 use haptic_x509::CertificateFields;
-use ring::digest::{SHA256, digest};
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
 

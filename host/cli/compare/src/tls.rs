@@ -34,7 +34,7 @@ pub(crate) fn connector(newest: Protocol) -> TlsConnector {
 pub fn unverified_tls_config() -> ClientConfig {
     ClientConfig::builder_with_provider(Arc::new(haptic_x509::crypto_provider()))
         .with_safe_default_protocol_versions()
-        .expect("ring supports the default versions")
+        .expect("the provider supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AnyCertificate))
         .with_no_client_auth()

@@ -10,6 +10,7 @@ use haptic_api::{PartialBody, PluginGrants, PluginLimits, PluginRequest, RouteLi
 use haptic_plugin_host::{Limits, Purity, request::DataFiles};
 use haptic_plugin_metadata::{RuleDescription, call_limits};
 use haptic_request_api::Grants;
+use haptic_util::yaml;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use thiserror::Error;
@@ -143,7 +144,10 @@ pub enum ManifestError {
     #[error("reading {path}")]
     Read { path: PathBuf, source: io::Error },
     #[error("{path}: {source}")]
-    Decode { path: PathBuf, source: serde_norway::Error },
+    Decode {
+        path: PathBuf,
+        source: Box<yaml::DecodeError>,
+    },
     #[error("{path}: `name: {name}`: {source}")]
     Name {
         path: PathBuf,
@@ -172,7 +176,7 @@ impl Manifest {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(source) => return Err(ManifestError::Read { path, source }),
         };
-        let mut manifest: Self = match serde_norway::from_str(&text) {
+        let mut manifest: Self = match yaml::decode(text.as_bytes()).map_err(Box::new) {
             Ok(manifest) => manifest,
             Err(source) => return Err(ManifestError::Decode { path, source }),
         };
@@ -405,7 +409,7 @@ mod tests {
         );
         assert_eq!(manifest.purity(), Purity::Pure);
         assert_eq!(
-            serde_norway::from_str::<Manifest>(&serde_norway::to_string(&manifest).unwrap()).unwrap(),
+            yaml::decode::<Manifest>(haptic_api::yaml::write(&manifest).unwrap().as_bytes()).unwrap(),
             manifest
         );
     }
@@ -413,11 +417,8 @@ mod tests {
     #[test]
     fn rejects_invalid_manifest_with_location() {
         let unknown = read("name: a\nlanguage: rust\nlimits:\n  memroy: 1Mi\n").unwrap_err();
-        assert!(
-            unknown.starts_with("plugin.yaml: limits: unknown field `memroy`"),
-            "{unknown}"
-        );
-        assert!(unknown.contains("line 4"), "{unknown}");
+        assert!(unknown.starts_with("plugin.yaml: unknown field `memroy`"), "{unknown}");
+        assert!(unknown.contains("line 4, column 3"), "{unknown}");
         let language = read("name: a\nlanguage: cobol\n").unwrap_err();
         assert!(language.contains("unknown variant `cobol`"), "{language}");
         for name in ["A", "-a", "a-", "1", "a_b", "a/b", ""] {

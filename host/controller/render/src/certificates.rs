@@ -3,9 +3,9 @@
 //! Only definite errors are reported. Whatever depends on the TLS library, such as key sizes and unusual encodings, is
 //! left to `haproxy -c`. No message quotes the PEM text.
 
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use haptic_x509::CertificateFields;
 use pem::Pem;
-use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use rustls_pki_types::CertificateDer;
 use yasna::{ASN1Result, BERReader, Tag, models::TaggedDerValue};
 
@@ -91,7 +91,7 @@ pub(crate) fn fingerprint(bundle: &[u8]) -> String {
         .iter()
         .find(|block| block.tag() == CERTIFICATE)
         .map_or(&[][..], Pem::contents);
-    hex::encode(ring::digest::digest(&ring::digest::SHA256, leaf))
+    hex::encode(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, leaf))
 }
 
 /// Returns the key algorithm of the first certificate.

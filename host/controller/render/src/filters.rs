@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
+use aws_lc_rs::hmac;
 use base64::{DecodeError, Engine as _, prelude::BASE64_STANDARD};
 use haptic_model::{Digest, FindingCode, traits::FilterCall, traits::TemplateFilters};
 use minijinja::{
@@ -10,7 +11,6 @@ use minijinja::{
 };
 use parking_lot::Mutex;
 use regex::Regex;
-use ring::hmac;
 
 use crate::{
     RawText, builtins,

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, mem};
 
-use ring::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 /// A digest, so that a lookup neither stores nor compares a credential.
 pub(crate) type CacheKey = [u8; 32];

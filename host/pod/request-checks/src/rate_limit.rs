@@ -9,9 +9,9 @@ mod settings;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use aws_lc_rs::digest::{Context, SHA256};
 use haptic_request_api::{Check, CheckError, CheckRequest, CheckSpec, Decision, Response};
 use parking_lot::Mutex;
-use ring::digest::{Context, SHA256};
 
 pub(crate) use self::{local::Budgets, settings::Rate};
 use self::{

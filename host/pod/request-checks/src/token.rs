@@ -1,6 +1,5 @@
 //! Verifies signed tokens against a key set.
 
-mod crypto;
 mod keys;
 
 use jsonwebtoken::{Algorithm, Validation, errors::ErrorKind};
@@ -56,7 +55,6 @@ pub(crate) enum InvalidToken {
 impl TokenRules {
     /// An audience of the form `client_id=ID` stands for that client's tokens without `aud`.
     pub(crate) fn new(issuers: &[String], audiences: &[String], algorithms: &[Algorithm]) -> Self {
-        crypto::install();
         let validation = |algorithm: &Algorithm| {
             let mut validation = Validation::new(*algorithm);
             validation.set_issuer(issuers);

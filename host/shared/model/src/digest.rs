@@ -1,6 +1,6 @@
 use std::{cell::Cell, fmt, iter, str::FromStr};
 
-use ring::digest::{self, Context, SHA256, SHA512_256};
+use aws_lc_rs::digest::{self, Context, SHA256, SHA512_256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use thiserror::Error;
 

@@ -4,6 +4,7 @@
 pub mod cgroup;
 pub mod json;
 pub mod labels;
+pub mod yaml;
 
 mod accept;
 mod atomic_file;

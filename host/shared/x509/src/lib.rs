@@ -3,7 +3,7 @@
 
 mod system;
 
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use x509_parser::{
     certificate::{X509Certificate, X509CertificateParser},
     nom::Parser as _,
@@ -12,9 +12,8 @@ use x509_parser::{
 pub use self::system::{SystemCas, system_cas};
 
 /// Returns the cryptography of haptic's own TLS connections. HAProxy uses its own library for traffic.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange; see SECURITY.md")]
 pub fn crypto_provider() -> CryptoProvider {
-    ring::default_provider()
+    aws_lc_rs::default_provider()
 }
 
 /// A certificate of any version of X.509.

@@ -30,7 +30,7 @@ pub fn read(module: &[u8]) -> Result<Option<Map<String, Value>>, String> {
         return Err("the module also has code, which would never run".to_owned());
     }
 
-    serde_norway::from_slice(text)
+    haptic_util::yaml::decode(text)
         .map(Some)
         .map_err(|error| printable(&error.to_string(), MAX_MESSAGE_BYTES))
 }

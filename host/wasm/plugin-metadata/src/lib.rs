@@ -194,7 +194,7 @@ fn parse<T>(
 }
 
 fn read_yaml<T: DeserializeOwned>(text: &[u8]) -> Result<T, String> {
-    serde_norway::from_slice(text).map_err(|error| error.to_string())
+    haptic_util::yaml::decode(text).map_err(|error| error.to_string())
 }
 
 /// Describes the rules of a rule set by their messages.

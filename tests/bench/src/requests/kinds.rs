@@ -1,12 +1,12 @@
 //! Lists the kinds of routes with their requests, and verifies that a proxy applies each one's feature.
 
 use anyhow::{Result, bail, ensure};
+use aws_lc_rs::{digest, hmac};
 use base64::{
     Engine as _,
     prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD},
 };
 use haptic_e2e::{Curl, HttpResponse};
-use ring::{digest, hmac};
 use serde_json::json;
 
 use super::variants::Variant;

@@ -9,13 +9,13 @@ mod route_rules;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use aws_lc_rs::hmac;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Curl,
     cluster::{DEPLOYMENT, INGRESS, POD, SECRET, TestEnv, built_images, previous_release},
     exclusive, get, ingress, within,
 };
-use ring::hmac;
 use serde_json::{Value, json};
 
 use self::observer::Observer;

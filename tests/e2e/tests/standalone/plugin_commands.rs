@@ -155,7 +155,7 @@ fn setup_errors_exit_with_2_and_give_the_next_step() -> Result<()> {
     let rejected = plugin(&project, &["test"])?;
     ensure!(rejected.code == 2, "{}", rejected.err);
     ensure!(
-        rejected.err.contains("plugin.yaml: limits: unknown field `tmeout`"),
+        rejected.err.contains("plugin.yaml: unknown field `tmeout`"),
         "{}",
         rejected.err
     );

@@ -2,13 +2,13 @@
 
 use std::fmt::Write as _;
 
+use aws_lc_rs::{digest, hmac};
 use jiff::{SignedDuration, Timestamp};
 use md5::{Digest as _, Md5};
 use minijinja::{
     Error, State, Value,
     value::{Kwargs, Serde},
 };
-use ring::{digest, hmac};
 
 use super::{charge_bytes, invalid};
 use crate::sink::quoted;

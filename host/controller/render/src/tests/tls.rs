@@ -33,6 +33,8 @@ fn matches_common_key_types_and_encodings_against_the_certificate() {
         "rsa:2048",
         "ec -pkeyopt ec_paramgen_curve:P-256",
         "ec -pkeyopt ec_paramgen_curve:P-521",
+        // LibreSSL writes this by default.
+        "ec -pkeyopt ec_paramgen_curve:P-256 -pkeyopt ec_param_enc:explicit",
         "ed25519",
     ];
     for kind in kinds {

@@ -45,6 +45,24 @@ async fn controller_connects_to_an_agent_of_the_same_ca() {
     service.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
+async fn the_key_exchange_with_an_agent_is_post_quantum() {
+    let ca = test_ca();
+    let service = Service::with_ca(&ca).await;
+    let controller = ca.issue(&Subject::controller()).unwrap();
+    let client = RawClient {
+        trusts: ca.pem(),
+        presents: Some(&controller),
+        version: &TLS13,
+    };
+
+    let stream = service.raw(client).await.unwrap();
+    let group = stream.get_ref().1.negotiated_key_exchange_group().unwrap();
+    assert_eq!(group.name(), rustls::NamedGroup::X25519MLKEM768);
+    service.stop().await;
+}
+
 /// Starts a server that presents the given certificate and accepts every client.
 async fn imposter(pair: &Issued) -> SocketAddr {
     let provider = Arc::new(haptic_x509::crypto_provider());

@@ -6,13 +6,13 @@
 
 use std::{cell::LazyCell, sync::Arc};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use base64::{
     Engine as _,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
 use haptic_request_api::{CheckError, CheckSpec, Response};
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
-use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use url::{Url, form_urlencoded};

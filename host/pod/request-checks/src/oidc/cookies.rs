@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use haptic_request_api::{CheckError, CheckRequest, HeaderEdit, Headers};
-use ring::{
+use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     hkdf::{HKDF_SHA256, Prk, Salt},
     rand::{SecureRandom as _, SystemRandom},
 };
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use haptic_request_api::{CheckError, CheckRequest, HeaderEdit, Headers};
 
 use crate::{
     cache::{CacheKey, cache_key},

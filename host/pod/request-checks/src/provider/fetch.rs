@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use haptic_request_api::{CheckError, CheckKind, CheckSpec, FetchedKeys, KeySource, SourceId};
-use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use url::Url;
 

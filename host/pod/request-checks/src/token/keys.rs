@@ -6,7 +6,6 @@ use jsonwebtoken::{
 };
 use serde_json::{Map, Value};
 
-use super::crypto::without_leading_zeros;
 use crate::cache::{CacheKey, cache_key};
 
 const MAX_KEYS: usize = 100;
@@ -101,11 +100,11 @@ impl Key {
         const INVALID: &str = "is not a JSON Web Key of a supported type";
         normalize(json.as_object_mut().ok_or(INVALID)?);
         let jwk: Jwk = serde_json::from_value(json).map_err(|_| INVALID)?;
-        let material = DecodingKey::from_jwk(&jwk).map_err(|_| INVALID)?;
+        let material = without_sign_bytes(DecodingKey::from_jwk(&jwk).map_err(|_| INVALID)?);
         let common = jwk.common;
         let mut algorithms = match (&jwk.algorithm, material.kind()) {
             (AlgorithmParameters::RSA(_), DecodingKeyKind::RsaModulusExponent { n, .. })
-                if (256..=1024).contains(&without_leading_zeros(n).len()) =>
+                if (256..=1024).contains(&n.len()) =>
             {
                 AlgorithmFamily::Rsa.algorithms().to_vec()
             }
@@ -128,6 +127,20 @@ impl Key {
             material,
         })
     }
+}
+
+/// Some providers write the numbers of an RSA key with a sign byte, which aws-lc-rs rejects.
+fn without_sign_bytes(key: DecodingKey) -> DecodingKey {
+    match key.kind() {
+        DecodingKeyKind::RsaModulusExponent { n, e } => {
+            DecodingKey::from_rsa_raw_components(without_leading_zeros(n), without_leading_zeros(e))
+        }
+        DecodingKeyKind::SecretOrDer(_) => key,
+    }
+}
+
+fn without_leading_zeros(number: &[u8]) -> &[u8] {
+    &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }
 
 fn is_for_signatures(key: &Value) -> bool {

@@ -1,8 +1,8 @@
 //! A browser's cookies, and the policy at which it logs in.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use haptic_request_api::{Check as _, CheckError, CheckKind, CheckRequest, CheckSpec, Decision};
 use haptic_request_checks::{Providers, oidc::Oidc, store::Store};
-use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
 use crate::{

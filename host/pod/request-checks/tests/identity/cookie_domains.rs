@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use haptic_request_api::{CheckSpec, Decision};
-use haptic_request_checks::oidc::Oidc;
-use jsonwebtoken::get_current_timestamp;
-use ring::{
+use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     digest::{SHA256, digest},
     hkdf::{HKDF_SHA256, Salt},
 };
+use haptic_request_api::{CheckSpec, Decision};
+use haptic_request_checks::oidc::Oidc;
+use jsonwebtoken::get_current_timestamp;
 use serde_json::{Value, json};
 use url::Url;
 

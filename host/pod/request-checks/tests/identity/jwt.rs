@@ -1,9 +1,9 @@
 use std::{sync::Arc, time::Duration};
 
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING};
 use haptic_request_api::{Check as _, CheckError, CheckKind, Decision};
 use haptic_request_checks::{Providers, jwt::Jwt};
 use jsonwebtoken::get_current_timestamp;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING};
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::Instant};
 
@@ -116,7 +116,7 @@ async fn invalid_tokens_get_a_challenge() {
     let now = get_current_timestamp();
     let valid = claims(ISSUER, &json!({}));
     let Signer::Ed25519(pair) = &key else { unreachable!() };
-    let public = Signer::Hmac(ring::signature::KeyPair::public_key(pair).as_ref().to_vec());
+    let public = Signer::Hmac(aws_lc_rs::signature::KeyPair::public_key(pair).as_ref().to_vec());
     let mut tokens = vec![
         "a.b.c".to_owned(),
         format!("{}.{}.", encode(r#"{"alg":"none"}"#), encode(valid.to_string())),

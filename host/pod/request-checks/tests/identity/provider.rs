@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use axum::{
     Json, Router,
     extract::State,
@@ -10,7 +11,6 @@ use axum::{
 };
 use jsonwebtoken::get_current_timestamp;
 use parking_lot::{Mutex, MutexGuard};
-use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use url::{Url, form_urlencoded};

@@ -2,13 +2,13 @@
 
 use std::process::Command;
 
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use ring::{
+use aws_lc_rs::{
     hmac,
     rand::SystemRandom,
     rsa::PublicKeyComponents,
     signature::{self, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, RsaEncoding, RsaKeyPair},
 };
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 
 pub(crate) enum Signer {
@@ -37,7 +37,7 @@ impl Signer {
 
     pub(crate) fn ecdsa(curve: &'static EcdsaSigningAlgorithm) -> Self {
         let der = EcdsaKeyPair::generate_pkcs8(curve, &SystemRandom::new()).unwrap();
-        Self::Ecdsa(EcdsaKeyPair::from_pkcs8(curve, der.as_ref(), &SystemRandom::new()).unwrap())
+        Self::Ecdsa(EcdsaKeyPair::from_pkcs8(curve, der.as_ref()).unwrap())
     }
 
     pub(crate) fn ed25519(seed: u8) -> Self {
@@ -47,7 +47,7 @@ impl Signer {
     pub(crate) fn jwk(&self, id: &str) -> Value {
         match self {
             Self::Rsa(key) => {
-                let PublicKeyComponents::<Vec<u8>> { n, e } = key.public().into();
+                let PublicKeyComponents::<Vec<u8>> { n, e } = key.public_key().into();
                 json!({ "kid": id, "kty": "RSA", "n": encode([&[0], n.as_slice()].concat()), "e": encode(e) })
             }
             Self::Ecdsa(key) => {
@@ -75,7 +75,7 @@ impl Signer {
                     "PS512" => &signature::RSA_PSS_SHA512,
                     _ => &signature::RSA_PKCS1_SHA256,
                 };
-                let mut signature = vec![0; key.public().modulus_len()];
+                let mut signature = vec![0; key.public_modulus_len()];
                 key.sign(padding, &random, bytes, &mut signature).unwrap();
                 encode(signature)
             }

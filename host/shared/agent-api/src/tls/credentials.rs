@@ -163,7 +163,7 @@ impl Credentials {
         let verifier = self.client_verifier(controller);
         let config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
-            .expect("ring supports TLS 1.3")
+            .expect("the provider supports TLS 1.3")
             .with_client_cert_verifier(verifier)
             .with_single_cert(self.chain.clone(), self.key.clone_key())
             .map_err(|source| CredentialsError::Pair { source })?;
@@ -188,7 +188,7 @@ impl Credentials {
         let algorithms = provider.signature_verification_algorithms;
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
-            .expect("ring supports TLS 1.3")
+            .expect("the provider supports TLS 1.3")
             .dangerous()
             .with_custom_certificate_verifier(PeerVerifier::new(&self.roots, Role::Agent, agent, algorithms))
             .with_client_auth_cert(self.chain.clone(), self.key.clone_key())

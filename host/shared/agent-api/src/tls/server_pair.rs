@@ -59,7 +59,7 @@ impl ServerPair {
     pub fn server_config(&self) -> Result<Arc<ServerConfig>, CredentialsError> {
         let config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13, &TLS12])
-            .expect("ring supports TLS 1.2 and 1.3")
+            .expect("the provider supports TLS 1.2 and 1.3")
             .with_no_client_auth()
             .with_single_cert(self.chain.clone(), self.key.clone_key())
             .map_err(|source| CredentialsError::Pair { source })?;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use haptic_model::FilePath;
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 
 const BLANK: [char; 2] = [' ', '\t'];

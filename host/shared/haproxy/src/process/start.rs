@@ -2,7 +2,7 @@
 
 use std::{process::Stdio, time::Duration};
 
-use ring::rand::{SecureRandom as _, SystemRandom};
+use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use rustix::process::Signal;
 use tokio::{
     process::{Child, Command},

@@ -7,7 +7,7 @@ use haptic_model::{CrtListEntry, MinorVersion, Verdict};
 use rustls::{
     ClientConfig, ClientConnection, DigitallySignedStruct, Error, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::{CryptoProvider, ring},
+    crypto::{CryptoProvider, aws_lc_rs},
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
 
@@ -46,7 +46,7 @@ pub(crate) fn certificate(common_name: &str, names: &[&str]) -> String {
 pub(crate) fn handshake(worker: &Worker, bind: &str, name: &str) -> Option<Handshake> {
     // The cheapest key exchange, because a test makes thousands of handshakes.
     let provider = CryptoProvider {
-        kx_groups: vec![ring::kx_group::X25519],
+        kx_groups: vec![aws_lc_rs::kx_group::X25519],
         ..haptic_x509::crypto_provider()
     };
     let builder = ClientConfig::builder_with_provider(Arc::new(provider));

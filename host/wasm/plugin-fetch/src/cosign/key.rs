@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use ed25519_dalek::{Digest as _, Sha512, Signature, VerifyingKey};
-use ring::signature::{
+use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_ASN1, ECDSA_P384_SHA256_ASN1, ECDSA_P384_SHA384_ASN1, RSA_PKCS1_2048_8192_SHA256,
     UnparsedPublicKey, VerificationAlgorithm,
 };
+use ed25519_dalek::{Digest as _, Sha512, Signature, VerifyingKey};
 use rustls_pki_types::{SubjectPublicKeyInfoDer, pem::PemObject as _};
 use spki::{ObjectIdentifier, SubjectPublicKeyInfoRef};
 use thiserror::Error;
@@ -100,7 +100,7 @@ impl PublicKey {
 }
 
 /// Accepts both variants, because cosign chooses between plain Ed25519 and the prehashed Ed25519ph by its version and
-/// options. ring implements only the first.
+/// options. aws-lc-rs implements only the first.
 fn verifies_ed25519(key: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let (Ok(key), Ok(signature)) = (VerifyingKey::try_from(key), Signature::from_slice(signature)) else {
         return false;
@@ -121,12 +121,12 @@ impl fmt::Debug for PublicKey {
 mod tests {
     #![allow(clippy::unwrap_used, reason = "tests")]
 
-    use base64::{Engine as _, prelude::BASE64_STANDARD};
-    use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519, PublicKeyData as _};
-    use ring::{
+    use aws_lc_rs::{
         rand::SystemRandom,
         signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair},
     };
+    use base64::{Engine as _, prelude::BASE64_STANDARD};
+    use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519, PublicKeyData as _};
 
     use super::*;
 
@@ -162,7 +162,7 @@ mod tests {
     fn verifies_only_matching_key_and_message() {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
         let random = SystemRandom::new();
-        let signer = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &pair.serialize_der(), &random).unwrap();
+        let signer = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &pair.serialize_der()).unwrap();
         let signature = signer.sign(&random, b"words").unwrap();
         let key = PublicKey::from_pem(&pem(&pair)).unwrap();
         assert!(key.verifies(b"words", signature.as_ref()));

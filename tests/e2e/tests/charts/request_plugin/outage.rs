@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Curl,
     cluster::{DEPLOYMENT, POD, PodState, TestEnv},
     ingress, within,
 };
-use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 
 use crate::release::{CONTROLLERS, HAPROXIES, HTTP};

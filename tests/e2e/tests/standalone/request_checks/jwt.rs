@@ -7,16 +7,16 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use aws_lc_rs::{
+    hmac,
+    signature::{Ed25519KeyPair, KeyPair as _},
+};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Authority, Connection, Curl, HaproxyBuild, Haptic, RunOptions, Shop, Subject, eventually, ingress, is_long_run,
     on_haproxy,
 };
 use parking_lot::Mutex;
-use ring::{
-    hmac,
-    signature::{Ed25519KeyPair, KeyPair as _},
-};
 use rustls::{
     ServerConfig,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},

@@ -9,12 +9,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use haptic_kubernetes::{Api, ApiError, Objects};
 use haptic_util::{
     ErrorChain,
     json::{items, text},
 };
-use ring::rand::{SecureRandom as _, SystemRandom};
 use serde_json::{Value, json};
 use subtle::ConstantTimeEq as _;
 use tokio::{

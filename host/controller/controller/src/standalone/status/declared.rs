@@ -178,7 +178,7 @@ fn find_files(directory: &Path, found: &mut BTreeSet<PathBuf>) -> io::Result<()>
 fn read(path: &Path) -> Value {
     fs::read(path)
         .ok()
-        .and_then(|text| serde_norway::from_slice(&text).ok())
+        .and_then(|text| haptic_util::yaml::decode(&text).ok())
         .unwrap_or_default()
 }
 
