@@ -1,13 +1,13 @@
 # Entry points for developers and CI. Run `make` to list them, and see CONTRIBUTING.md.
-include tests/tools/settings.mk
-include tests/tools/install/tools.mk tests/tools/tests.mk host/haptic/packaging/release.mk tests/bench/bench.mk
+include xtask/settings.mk
+include xtask/install/tools.mk tests/tools/tests.mk host/haptic/packaging/release.mk tests/bench/bench.mk
 
 EVERYDAY := run build test test-libraries test-proxy test-cluster test-tools lint fmt generate cluster cluster-down site clean
 
 .PHONY: run
 run: toolchain announce-debug ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
-	@$(CONCURRENTLY) 'tests/tools/find-haproxy.sh >/dev/null' '$(MAKE) build-debug FEATURES=--no-default-features'
-	@tests/tools/run-shop.sh $(DEBUG)
+	@$(CONCURRENTLY) 'xtask/scripts/find-haproxy.sh >/dev/null' '$(MAKE) build-debug FEATURES=--no-default-features'
+	@xtask/scripts/run-shop.sh $(DEBUG)
 
 .PHONY: build
 build: toolchain announce-release ## Build the release binary with the built-in plugins
@@ -23,12 +23,12 @@ test: $(call programs,test) build-tests $(if $(SELECTION),,test-side) ## Run `ca
 .PHONY: lint
 lint: lint-prerequisites deny ## Run rustfmt, clippy, shellcheck, actionlint, luacheck, ruff, mypy, ESLint and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
-	@echo "== actionlint"; tests/tools/install/actionlint.sh $(TOOLS_ROOT); $(HAPTIC_REGISTRY_TOOLS_DIR)/actionlint
+	@echo "== actionlint"; xtask/install/actionlint.sh $(TOOLS_ROOT); $(HAPTIC_REGISTRY_TOOLS_DIR)/actionlint
 	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources host/pod/request-module host/shared/haproxy tests/tools
 	@luacheck --quiet --std lua51 --max-line-length 130 --read-globals redis KEYS ARGV -- host/pod/request-checks tests/cases/compatibility/*.lua
-	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
-	@echo "== eslint"; tests/tools/install/npm-tool.sh eslint $(HAPTIC_CACHE); \
-	  $(HAPTIC_CACHE)/eslint/node_modules/.bin/eslint --max-warnings 0 --config $(HAPTIC_CACHE)/eslint/eslint.config.mjs host sdk tests
+	@echo "== ruff and mypy"; xtask/scripts/lint-python.sh $(HAPTIC_CACHE)/python-lint
+	@echo "== eslint"; xtask/install/npm-tool.sh xtask/scripts/eslint $(HAPTIC_CACHE); \
+	  $(HAPTIC_CACHE)/eslint/node_modules/.bin/eslint --max-warnings 0 --config $(HAPTIC_CACHE)/eslint/eslint.config.mjs host sdk tests xtask
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	$(CARGO) clippy --package request-module --features module -- -D warnings
@@ -65,7 +65,7 @@ cluster-down: ## Stop the local cluster
 SITE ?= $(HAPTIC_CACHE)/manual
 .PHONY: site
 site: site-tools ## Build the manual as a searchable site in SITE, and check every link and anchor
-	@tests/tools/build_site.py $(HAPTIC_CACHE)/site "$(SITE)"
+	@xtask/scripts/build_site.py $(HAPTIC_CACHE)/site "$(SITE)"
 
 .PHONY: clean
 clean: ## Remove build output, but keep the installed tools
@@ -78,19 +78,19 @@ help: ## List the targets
 	  printf '\nOther targets:\n'; list '[a-z0-9-]+' | grep -vE "^  make ($$(tr ' ' '|' <<<'$(EVERYDAY)')) "
 
 %-prerequisites:
-	@tests/tools/prerequisites.sh $*
+	@xtask/scripts/prerequisites.sh $*
 
 .PHONY: toolchain
 toolchain:
-	@tests/tools/prerequisites.sh build
+	@xtask/scripts/prerequisites.sh build
 	@# Installs the version and the Wasm targets of rust-toolchain.toml. Needs no network if they are present.
 	@if command -v rustup >/dev/null; then rustup toolchain install >/dev/null 2>&1 || rustup toolchain install; fi
-	$(if $(CROSS_TARGET),@tests/tools/prerequisites.sh cross && rustup --quiet target add $(CROSS_TARGET))
-	@tests/tools/share-target.sh claim $(CARGO_TARGET_DIR)
+	$(if $(CROSS_TARGET),@xtask/scripts/prerequisites.sh cross && rustup --quiet target add $(CROSS_TARGET))
+	@xtask/scripts/share-target.sh claim $(CARGO_TARGET_DIR)
 
 .PHONY: announce-release announce-dist announce-debug announce-test
 announce-release announce-dist announce-debug announce-test:
-	@tests/tools/announce-build.sh $(@:announce-%=%)
+	@xtask/scripts/announce-build.sh $(@:announce-%=%)
 
 .PHONY: plugins
 plugins: toolchain ## Build the built-in plugins and the request engine's module
@@ -115,13 +115,13 @@ build-debug: plugins ## Build the debug binary with the built-in plugins
 
 .PHONY: vet
 vet: build-debug ## Run go vet on the test tools and on the Go plugins
-	tests/tools/install/cluster.sh $(TOOLS_ROOT) vet
-	tests/tools/install/firewall.sh $(TOOLS_ROOT) vet
-	tests/tools/vet-plugins.sh $(DEBUG) $(TOOLS_ROOT)
+	xtask/install/cluster.sh $(TOOLS_ROOT) vet
+	xtask/install/firewall.sh $(TOOLS_ROOT) vet
+	xtask/scripts/vet-plugins.sh $(DEBUG) $(TOOLS_ROOT)
 
 .PHONY: deny
 deny: toolchain ## Check the licences, bans and sources of all Rust dependencies
-	@tests/tools/install/cargo-deny.sh $(CARGO_DENY_ROOT)
+	@xtask/install/cargo-deny.sh $(CARGO_DENY_ROOT)
 	@for workspace in . $(SIDE_WORKSPACES); do \
 	  printf '== dependencies of %s: ' $$workspace; \
 	  $(CARGO_DENY_ROOT)/bin/cargo-deny --manifest-path $$workspace/Cargo.toml --locked --log-level error \
@@ -135,13 +135,13 @@ docs: toolchain ## Build the API documentation; warnings are errors
 
 .PHONY: test-site
 test-site: site-tools ## Test the checks of `make site`
-	SITE_TOOLS=$(HAPTIC_CACHE)/site python3 -B tests/tools/test_site.py
+	SITE_TOOLS=$(HAPTIC_CACHE)/site python3 -B xtask/scripts/test_site.py
 
 # The binary embeds the packed libraries, so this target uses an existing one.
 .PHONY: libraries
 libraries: ## Pack charts/library-sources into charts/haptic/libraries
 	@$(DEBUG) version &>/dev/null || $(MAKE) build-debug
-	@tests/tools/pack-libraries.sh $(DEBUG) charts/haptic/libraries
+	@xtask/scripts/pack-libraries.sh $(DEBUG) charts/haptic/libraries
 
 .PHONY: generate-charts
 generate-charts: helm-tools promtool haproxies build-tests ## Regenerate the chart schemas, values reference and expected manifests
@@ -155,7 +155,7 @@ check-generated: build-debug ## Fail if a file that `make generate` writes is ou
 	  diff -ru crds "$$fresh" && diff -ru charts/haptic-crds/definitions "$$fresh" || \
 	  { echo "error: the CRDs are out of date: run make generate and commit the result" >&2; exit 1; }
 	@fresh=$$(mktemp -d) && trap 'rm -rf "$$fresh"' EXIT && \
-	  tests/tools/pack-libraries.sh $(DEBUG) "$$fresh" && \
+	  xtask/scripts/pack-libraries.sh $(DEBUG) "$$fresh" && \
 	  diff -ru charts/haptic/libraries "$$fresh" || { echo "error: charts/haptic/libraries is out of date: run make libraries" >&2; exit 1; }
 	@$(CARGO) run --quiet --bin generate -- --check --haptic $(DEBUG)
 	@$(RECORD_SOURCES)

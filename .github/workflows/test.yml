@@ -48,7 +48,7 @@ jobs:
           path: |
             ~/.cache
             /usr/local/cargo/registry
-          key: ${{ matrix.name }}-${{ hashFiles('**/Cargo.lock', 'Cargo.toml', 'tests/cluster/go.sum', 'tests/tools/install/*') }}
+          key: ${{ matrix.name }}-${{ hashFiles('**/Cargo.lock', 'Cargo.toml', 'tests/cluster/go.sum', 'xtask/install/*') }}
           restore-keys: ${{ matrix.name }}-
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make toolchain

@@ -4,7 +4,7 @@
 #
 # usage: assemble.sh INTO HAPTIC HAPROXIES VERSION...      e.g. assemble.sh /image target/dist/haptic /opt/haproxy 3.4
 #
-# HAPROXIES is the output directory of tests/tools/install/haproxies.sh. Each build is placed in /opt/haproxy/VERSION.
+# HAPROXIES is the output directory of xtask/install/haproxies.sh. Each build is placed in /opt/haproxy/VERSION.
 #
 # environment: CA_BUNDLE, a PEM file with the CAs to trust instead of Mozilla's
 set -euo pipefail

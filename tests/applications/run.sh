@@ -9,8 +9,8 @@ ROOT=${HAPTIC_REGISTRY_TOOLS_DIR%/bin}
 PACKAGE=minio-server=2025.01.20.14.49.07
 VENV=$HAPTIC_CACHE/applications
 
-# shellcheck source=tests/tools/install/go.sh
-. ../tools/install/go.sh
+# shellcheck source=xtask/install/go.sh
+. ../../xtask/install/go.sh
 
 say() { printf 'applications: %s\n' "$*"; }
 fail() { printf 'applications: error: %s\n' "$*" >&2; exit 1; }

@@ -18,17 +18,17 @@ bench: haproxies build-bench guests ## Benchmark the load, calls and memory of p
 
 .PHONY: bench-requests
 bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests against the previous release, HAProxy, nginx and Traefik; see ARGS=--help
-	$(if $(HAPTIC_BASELINE),,$(if $(filter baseline,$(BENCH_PROXIES)),tests/tools/install/previous-release.sh $(BASELINE) release))
+	$(if $(HAPTIC_BASELINE),,$(if $(filter baseline,$(BENCH_PROXIES)),xtask/install/previous-release.sh $(BASELINE) release))
 	PATH=$$PATH:/usr/sbin HAPTIC_BASELINE=$(or $(HAPTIC_BASELINE),$(BASELINE)) $(BENCH) requests $(ROUNDS:%=--rounds=%) $(ARGS)
 
 .PHONY: bench-kubernetes
 bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); see ARGS=--help
-	$(if $(NEEDS_BASELINE),tests/tools/install/previous-release.sh $(BASELINE) release)
+	$(if $(NEEDS_BASELINE),xtask/install/previous-release.sh $(BASELINE) release)
 	HAPTIC_BASELINE=$(BASELINE) $(BENCH) kubernetes $(ARGS)
 
 .PHONY: bench-start
 bench-start: haproxies build ## Compare a cold render, its memory and a start without a cache with the previous release
-	tests/tools/install/previous-release.sh $(BASELINE) release
+	xtask/install/previous-release.sh $(BASELINE) release
 	tests/tools/bench-start.py $(RELEASE) $(BASELINE)/haptic $(ARGS)
 
 .PHONY: bench-exceptions

@@ -2,7 +2,7 @@ module haptic.rs/cluster
 
 go 1.27.4
 
-// tests/tools/install/cluster.sh builds these where it cannot install them from conda-forge.
+// xtask/install/cluster.sh builds these where it cannot install them from conda-forge.
 tool (
 	k8s.io/kubernetes/cmd/kube-apiserver
 	k8s.io/kubernetes/cmd/kube-controller-manager

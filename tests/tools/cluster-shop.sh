@@ -3,7 +3,7 @@
 #
 # usage: cluster-shop.sh HAPTIC_CLUSTER HAPTIC
 #
-#   HAPTIC_CLUSTER  the program that tests/tools/install/cluster.sh built
+#   HAPTIC_CLUSTER  the program that xtask/install/cluster.sh built
 #   HAPTIC          the haptic binary
 set -euo pipefail
 

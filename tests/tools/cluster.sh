@@ -3,7 +3,7 @@
 #
 # usage: cluster.sh up|down HAPTIC_CLUSTER HAPTIC
 #
-#   HAPTIC_CLUSTER  the program that tests/tools/install/cluster.sh built
+#   HAPTIC_CLUSTER  the program that xtask/install/cluster.sh built
 #   HAPTIC          the haptic binary, which is mounted into the images `haptic` and `haptic-haproxy`
 #
 # environment: HAPTIC_HAPROXY_DIR, the HAProxy binaries for those images; default ${HAPTIC_CACHE:-$HOME/.cache/haptic}/haproxy/bin

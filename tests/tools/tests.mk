@@ -92,7 +92,7 @@ test-logins: $(call programs,test-logins) browser build-tests ## Log in at Keycl
 
 .PHONY: test-cluster-tool
 test-cluster-tool: cluster-prerequisites ## Run the Go tests of the test cluster itself (needs root)
-	tests/tools/install/cluster.sh $(TOOLS_ROOT) test
+	xtask/install/cluster.sh $(TOOLS_ROOT) test
 
 .PHONY: test-upgrade
 test-upgrade: $(call programs,test-upgrade) cluster-images ## Upgrade from the previous release under load, and roll back (needs root)
@@ -117,7 +117,7 @@ NEXT_HAPROXY := $(or $(TEST_HAPROXY),$(HAPTIC_CACHE)/haproxy-next/bin/haproxy-3.
 
 .PHONY: test-next-haproxy
 test-next-haproxy: ## Run test-proxy and the conformance suite on Debian's HAProxy 3.5, or on the binary TEST_HAPROXY (needs root)
-	@if [ -n "$(TEST_HAPROXY)" ] || HAPROXY_VERSIONS=3.5 tests/tools/install/haproxies.sh $(HAPTIC_CACHE)/haproxy-next; then \
+	@if [ -n "$(TEST_HAPROXY)" ] || HAPROXY_VERSIONS=3.5 xtask/install/haproxies.sh $(HAPTIC_CACHE)/haproxy-next; then \
 	  $(MAKE) test-proxy conformance TEST_HAPROXY=$(NEXT_HAPROXY); \
 	else \
 	  echo "SKIPPED: Debian has no HAProxy 3.5, and TEST_HAPROXY is not set"; \

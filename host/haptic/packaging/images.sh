@@ -4,7 +4,7 @@
 #
 # usage: images.sh HAPTIC HAPROXIES OUT
 #
-# HAPROXIES is an output directory of tests/tools/install/haproxies.sh for the architecture of HAPTIC.
+# HAPROXIES is an output directory of xtask/install/haproxies.sh for the architecture of HAPTIC.
 set -euo pipefail
 # shellcheck source=host/haptic/packaging/common.sh
 . "$(dirname "$0")/common.sh"

@@ -54,8 +54,8 @@ install: $(PACKAGED_BUILD) ## Install the binary, man pages, completions, system
 
 .PHONY: image-haproxies
 image-haproxies: images-prerequisites
-	$(if $(CROSS_TARGET),@tests/tools/prerequisites.sh cross)
-	HAPROXY_ARCH=$(ARCH) HAPROXY_NEWEST=1 tests/tools/install/haproxies.sh $(IMAGE_HAPROXIES)/$(ARCH)
+	$(if $(CROSS_TARGET),@xtask/scripts/prerequisites.sh cross)
+	HAPROXY_ARCH=$(ARCH) HAPROXY_NEWEST=1 xtask/install/haproxies.sh $(IMAGE_HAPROXIES)/$(ARCH)
 
 .PHONY: images
 images: image-haproxies $(PACKAGED_BUILD) ## Build the OCI images in OUT, without a daemon or a base image

@@ -13,6 +13,6 @@ func Kubectl(args []string) int {
 	if err == nil {
 		err = syscall.Exec(filepath.Join(filepath.Dir(program), "kubectl"), append([]string{"kubectl"}, args...), os.Environ())
 	}
-	fmt.Fprintf(os.Stderr, "cannot start kubectl: run tests/tools/install/cluster.sh (%v)\n", err)
+	fmt.Fprintf(os.Stderr, "cannot start kubectl: run xtask/install/cluster.sh (%v)\n", err)
 	return 2
 }

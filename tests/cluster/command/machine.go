@@ -18,7 +18,7 @@ import (
 // neededPrograms are the programs of the system that the nodes run.
 var neededPrograms = []string{"nft", "conntrack", "crun", "ip", "nsenter"}
 
-// installedPrograms are those that tests/tools/install/cluster.sh puts beside haptic-cluster.
+// installedPrograms are those that xtask/install/cluster.sh puts beside haptic-cluster.
 var installedPrograms = []string{
 	"haptic-pod", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "containerd", "ptp",
 }
@@ -53,7 +53,7 @@ func checkPrograms(cfg supervisor.Config) error {
 	}
 	for _, name := range installedPrograms {
 		if _, err := os.Stat(filepath.Join(filepath.Dir(cfg.Program), name)); err != nil {
-			return fmt.Errorf("%s must be in the same directory as haptic-cluster: run tests/tools/install/cluster.sh (%w)", name, err)
+			return fmt.Errorf("%s must be in the same directory as haptic-cluster: run xtask/install/cluster.sh (%w)", name, err)
 		}
 	}
 	if cfg.Assets == "" {

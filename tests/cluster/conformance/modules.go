@@ -1,6 +1,6 @@
 //go:build tools
 
-// Package conformance pins the Gateway API conformance suite, which tests/tools/install/conformance.sh builds. The
+// Package conformance pins the Gateway API conformance suite, which xtask/install/conformance.sh builds. The
 // suite is in this module so that it shares the cluster's compiled Kubernetes packages.
 package conformance
 

@@ -15,7 +15,7 @@ pub struct Source {
 }
 
 /// Directories that contain sources. Generated files and build output are elsewhere or listed in `SKIPPED`.
-const SOURCE_DIRECTORIES: [&str; 5] = ["host", "plugins", "sdk", "tests", ".ci"];
+const SOURCE_DIRECTORIES: [&str; 6] = ["host", "plugins", "sdk", "tests", "xtask", ".ci"];
 const EXTENSIONS: [&str; 4] = ["rs", "sh", "wit", "toml"];
 const SKIPPED: [&str; 3] = ["target", "node_modules", "generated"];
 

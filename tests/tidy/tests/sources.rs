@@ -173,7 +173,7 @@ fn one_command_sets_every_version() -> Result<()> {
         fs::remove_dir_all(&copy)?;
     }
     fs::create_dir_all(&copy)?;
-    let script = "tar -c --exclude=target Cargo.* charts host plugins sdk tests | tar -x -C \"$0\"";
+    let script = "tar -c --exclude=target Cargo.* charts host plugins sdk tests xtask | tar -x -C \"$0\"";
     ensure!(
         Command::new("sh")
             .args(["-c", script])

@@ -16,7 +16,7 @@ use crate::new_user::repository;
 fn a_build_is_announced_unless_its_binary_is_current() -> Result<()> {
     let target = tempfile::tempdir()?;
     let announces = |profile: &str| -> Result<bool> {
-        let mut script = Command::new(repository().join("tests/tools/announce-build.sh"));
+        let mut script = Command::new(repository().join("xtask/scripts/announce-build.sh"));
         let ran = CommandOutput::capture(script.arg(profile).env("CARGO_TARGET_DIR", target.path()))?;
         ensure!(ran.code == 0, "{ran:?}");
         Ok(ran.err.contains(" minutes"))

@@ -51,7 +51,7 @@ fn check_out(checkout: &Path, text: &str) -> Result<()> {
 }
 
 fn share(checkout: &Path, action: &str) -> Result<String> {
-    let mut script = Command::new(repository_path("tests/tools/share-target.sh"));
+    let mut script = Command::new(repository_path("xtask/scripts/share-target.sh"));
     succeed(script.args([action, "../shared"]).current_dir(checkout))
 }
 
