@@ -143,7 +143,7 @@ async fn revoke_ca(release: &Release) -> Result<()> {
 
 /// Returns the arguments of the manual's `kubectl` command.
 fn documented_command(namespace: &str) -> Result<String> {
-    let page = std::fs::read_to_string(root().join("docs/operations/components.md"))?;
+    let page = std::fs::read_to_string(root().join("docs/operations/certificates.md"))?;
     let (_, section) = page.split_once("### Lost or compromised CA").context("no section")?;
 
     let mut lines = section.lines();
