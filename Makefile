@@ -6,7 +6,7 @@ EVERYDAY := run build test test-libraries test-proxy test-cluster test-tools lin
 
 .PHONY: run
 run: toolchain announce-debug ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
-	@$(CONCURRENTLY) 'xtask/scripts/find-haproxy.sh >/dev/null' '$(MAKE) build-debug FEATURES=--no-default-features'
+	@$(CONCURRENTLY) 'xtask/scripts/find-haproxy.sh >/dev/null' '$(MAKE) build-run'
 	@xtask/scripts/run-shop.sh $(DEBUG)
 
 .PHONY: build
@@ -46,13 +46,13 @@ fmt: toolchain ## Format all code
 
 .PHONY: generate
 generate: toolchain ## Regenerate the table of native annotations, the CRDs, the packed libraries, the generated pages and the values schema
-	$(CARGO) run --quiet --bin generate -- charts/library-sources
+	$(GENERATE) -- charts/library-sources
 	$(MAKE) libraries
 	@# The CRD of RoutePolicy quotes the libraries that the binary embeds.
 	$(MAKE) build-debug
 	$(DEBUG) crds --out crds
 	$(DEBUG) crds --out charts/haptic-crds/definitions
-	$(CARGO) run --quiet --bin generate -- --haptic $(DEBUG)
+	$(GENERATE) -- --haptic $(DEBUG)
 
 .PHONY: cluster
 cluster: announce-debug haproxies cluster-tools build-debug ## Start a local Kubernetes cluster
@@ -108,9 +108,14 @@ cluster-shop: ## Deploy the example shop to the local cluster
 authors-tools: build-debug ## Install the toolchains for Python and JavaScript plugins
 	$(DEBUG) plugin toolchain
 
+.PHONY: build-run
+build-run: plugins ## Build the binary of `make run`, without serving the shop
+	$(CARGO) build --bin haptic --no-default-features
+	@$(RECORD_SOURCES)
+
 .PHONY: build-debug
-build-debug: plugins ## Build the debug binary with the built-in plugins
-	$(CARGO) build --bin haptic $(FEATURES)
+build-debug: plugins ## Build the binary of the tests
+	$(CARGO) build --profile test --bin haptic
 	@$(RECORD_SOURCES)
 
 .PHONY: vet
@@ -145,7 +150,7 @@ libraries: ## Pack charts/library-sources into charts/haptic/libraries
 
 .PHONY: generate-charts
 generate-charts: helm-tools promtool haproxies build-tests ## Regenerate the chart schemas, values reference and expected manifests
-	$(CARGO) run --quiet --bin generate -- charts/haptic
+	$(GENERATE) -- charts/haptic
 	HAPTIC_BLESS=1 $(RUN_TESTS) --filter cases:: --filter queries:: e2e/charts
 
 .PHONY: check-generated
@@ -157,5 +162,5 @@ check-generated: build-debug ## Fail if a file that `make generate` writes is ou
 	@fresh=$$(mktemp -d) && trap 'rm -rf "$$fresh"' EXIT && \
 	  xtask/scripts/pack-libraries.sh $(DEBUG) "$$fresh" && \
 	  diff -ru charts/haptic/libraries "$$fresh" || { echo "error: charts/haptic/libraries is out of date: run make libraries" >&2; exit 1; }
-	@$(CARGO) run --quiet --bin generate -- --check --haptic $(DEBUG)
+	@$(GENERATE) -- --check --haptic $(DEBUG)
 	@$(RECORD_SOURCES)

@@ -26,9 +26,12 @@ while (($#)); do
   shift
 done
 
+module_profile=module
+if [ "$profile" = dev ] && [ "$mode" != nested ]; then module_profile=module-dev; fi
+
 digest_inputs() {
   {
-    echo "$rust $triple"
+    echo "$rust $triple $module_profile"
     grep '^wasmtime' Cargo.toml
     find plugins sdk/Cargo.toml sdk/src wit Cargo.lock host/wasm/wasm-engine host/shared/{haproxy-lexer,md5-crypt,route-*,values} \
       host/pod/{backend-sockets,request-engine,request-module} \( -name target -o -name cases \) -prune \
@@ -55,11 +58,11 @@ flock 9
 is_current && exit 0
 rm -f "$output/inputs"
 
-echo "building the built-in plugins in $output; the first build takes several minutes" >&2
-# The builds run concurrently, because each ends with a long step that uses one core.
-plugins/build.sh "$output" "$work" &
+echo "step 1 of 3: building the plugins, their compiler and the request engine" >&2
+# The builds run concurrently, because each ends with a long step that uses one core. Only the longest shows a progress bar.
+CARGO_TERM_PROGRESS_WHEN=never plugins/build.sh "$output" "$work" &
 builds=($!)
-host/pod/request-module/build.sh "$output" "$work" "$triple" &
+host/pod/request-module/build.sh "$output" "$work" "$triple" "$module_profile" &
 builds+=($!)
 if [ "$mode" = shared ] && [ "$triple" = "$host" ]; then
   build_shared_compiler &
@@ -69,5 +72,7 @@ fi
 status=0
 for build in "${builds[@]}"; do wait "$build" || status=$?; done
 [ "$status" = 0 ] || exit "$status"
+echo "step 2 of 3: compiling the plugins to machine code" >&2
 plugins/precompile.sh "$output" "$work" "$triple"
 echo "$inputs" >"$output/inputs"
+echo "the plugins are in $output; step 3 of 3 builds haptic with them" >&2

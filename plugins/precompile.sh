@@ -27,6 +27,7 @@ mkdir -p "$modules/images"
 for module in "$modules"/*.wasm; do
   output=$modules/images/$(basename "$module" .wasm)
   if [ "$compiler" -nt "$output.image" ] || ! cmp -s "$module" "$output.module"; then
+    echo "  Compiling $(basename "$module")" >&2
     rm -f "$output.module"
     "$compiler" "$triple" "$module" "$output.image"
     cp "$module" "$output.module"

@@ -33,6 +33,7 @@ export PROPTEST_RNG_SEED := $(HAPTIC_SEED)
 
 RELEASE := $(CARGO_TARGET_DIR)/release/haptic
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
+GENERATE := $(CARGO) run --quiet --profile test --bin generate
 RECORD_SOURCES := xtask/scripts/share-target.sh record $(CARGO_TARGET_DIR)
 TOOLS_ROOT := $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 HAPTIC_CLUSTER := $(HAPTIC_REGISTRY_TOOLS_DIR)/haptic-cluster

@@ -26,7 +26,7 @@ endif
 
 .PHONY: build-tests
 build-tests: toolchain announce-test plugins guests
-	$(CARGO) build --all-targets
+	$(CARGO) build --profile test --all-targets
 	@$(RECORD_SOURCES)
 
 .PHONY: test-side

@@ -20,12 +20,8 @@ const USER: u32 = 65532;
 /// `haptic-haproxy:VERSION` is the same binary with that HAProxy in its `PATH`. `demo` is built in. If the
 /// previous release has been built, its images have the same names with the prefix `previous/`.
 pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
-    let haptic = fs::canonicalize(binary()).with_context(|| {
-        format!(
-            "{} is missing: run `cargo build --workspace --all-targets`",
-            binary().display()
-        )
-    })?;
+    let haptic = fs::canonicalize(binary())
+        .with_context(|| format!("{} is missing: run `make build-tests`", binary().display()))?;
     let mut images = test_images(&haptic)?;
     images.extend(further);
     let previous = previous_release().join("haptic");
