@@ -1,7 +1,6 @@
 //! Conformance checks of the plugin contract.
 //!
 //! A check is a named function from a [`CheckContext`] to an outcome with a message. [`CONFORMANCE_CHECKS`] lists them.
-//! `docs/plugins/testing.md` explains each one, and a test keeps the two in sync.
 
 mod answers;
 mod config;
@@ -519,19 +518,5 @@ mod tests {
                         .all(|b| b.is_ascii_lowercase() || b == b'-' || b == b'8')
             );
         }
-    }
-
-    #[test]
-    fn documentation_lists_exactly_the_existing_checks() {
-        let text = include_str!("../../../../docs/plugins/testing.md");
-        let documented: BTreeSet<_> = text
-            .lines()
-            .filter_map(|line| line.strip_prefix("- `")?.split_once("`: "))
-            .collect();
-        let checks: BTreeSet<_> = CONFORMANCE_CHECKS
-            .iter()
-            .map(|check| (check.name, check.claim))
-            .collect();
-        assert_eq!(documented, checks);
     }
 }

@@ -5,7 +5,10 @@ use std::fmt::Write as _;
 use quick_junit::{NonSuccessKind, SerializeError, TestCase, TestCaseStatus, TestSuite};
 use thiserror::Error;
 
-use crate::report::{CaseCost, ModuleFacts, PluginTestResult, Status, TestGroup, TestReport, TestSummary};
+use crate::{
+    conformance::CONFORMANCE_CHECKS,
+    report::{CaseCost, ModuleFacts, PluginTestResult, Status, TestGroup, TestReport, TestSummary},
+};
 
 /// An error serializing a report.
 #[derive(Debug, Error)]
@@ -40,6 +43,12 @@ pub fn text(report: &TestReport) -> String {
             );
             for line in lines {
                 let _ = writeln!(text, "        {line}");
+            }
+            if group == TestGroup::Check
+                && matches!(status, Status::Warned | Status::Failed)
+                && let Some(check) = CONFORMANCE_CHECKS.iter().find(|check| check.name == *name)
+            {
+                let _ = writeln!(text, "        expected: {}", check.claim);
             }
         }
     }
@@ -244,6 +253,7 @@ cases
 checks
   ok    loads                 auxiliary-file validator
   warn  config-unknown-field  unknown field ignored
+        expected: An unknown config field is rejected.
   skip  filter-purity         the plugin exports no filters
 
 cost per call (fastest of several)

@@ -34,10 +34,14 @@ pub struct NewOptions {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum NewLanguage {
+    /// Needs rustup
     Rust,
+    /// Needs Python with venv
     Python,
+    /// Needs Node.js with npm
     #[value(name = "javascript")]
     JavaScript,
+    /// Needs Go
     Go,
     /// Rules for haproxy.cfg or routes, which need no compiler and no --contract
     Cel,

@@ -18,6 +18,7 @@ use crate::{
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RequestDocument {
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) description: String,
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(super) config: Value,
