@@ -1,6 +1,7 @@
 //! Formats the report. No format passes control characters from the objects to the terminal.
 
 use haptic_model::Severity;
+use haptic_util::counted;
 
 use super::{
     control_characters::printable,
@@ -206,7 +207,10 @@ fn continuation(text: &str) -> String {
 
 fn summary(report: &MigrationReport) -> Vec<String> {
     let summary = &report.summary;
-    let mut lines = vec![format!("Summary of {} Ingresses", summary.ingresses)];
+    let mut lines = vec![format!(
+        "Summary of {}",
+        counted(summary.ingresses, "Ingress", "Ingresses")
+    )];
     for (label, count) in [
         ("works", summary.works),
         ("differs", summary.differs),
@@ -242,8 +246,9 @@ fn classes(summary: &MigrationSummary) -> Vec<String> {
     let mut lines = Vec::new();
     if summary.keys > 0 {
         lines.push(format!(
-            "Classes of {} annotated Ingresses, each by its worst key, and of their {} keys",
-            summary.annotated, summary.keys
+            "Classes of {}, each by its worst key, and of {}",
+            counted(summary.annotated, "annotated Ingress", "annotated Ingresses"),
+            counted(summary.keys, "key", "keys")
         ));
         lines.push(format!("{:15}{:>15}{:>15}", "", "Ingresses", "keys"));
         for count in &summary.classes {

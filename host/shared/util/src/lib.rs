@@ -18,4 +18,4 @@ pub use atomic_file::AtomicFile;
 pub use backoff::{Backoff, BackoffState, Jitter, RetryHints};
 pub use connection_limit::{ConnectionLimit, ConnectionSlot};
 pub use listen::listen;
-pub use text::{ErrorChain, html_escape, join, root_cause, truncate};
+pub use text::{ErrorChain, counted, html_escape, join, root_cause, truncate};

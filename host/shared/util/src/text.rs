@@ -19,6 +19,11 @@ pub fn root_cause(error: &dyn Error) -> String {
     chain(error).last().unwrap_or(error).to_string()
 }
 
+/// Formats a number with its noun, such as `1 route` or `2 routes`.
+pub fn counted(count: usize, singular: &str, plural: &str) -> String {
+    format!("{count} {}", if count == 1 { singular } else { plural })
+}
+
 /// Formats the items with `separator` between them.
 pub fn join(items: impl IntoIterator<Item: fmt::Display>, separator: &str) -> String {
     let mut text = String::new();

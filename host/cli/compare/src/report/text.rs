@@ -1,6 +1,6 @@
 //! Formats the report. No format passes control characters from objects or responses to the terminal.
 
-use haptic_util::{join, truncate};
+use haptic_util::{counted, join, truncate};
 
 use super::{ComparisonReport, DifferenceGroup};
 
@@ -107,10 +107,6 @@ fn section(title: &str, body: Vec<String>) -> Vec<String> {
     } else {
         [vec![String::new(), title.to_owned()], body].concat()
     }
-}
-
-fn counted(count: usize, singular: &str, plural: &str) -> String {
-    format!("{count} {}", if count == 1 { singular } else { plural })
 }
 
 /// Escapes the characters that could move the cursor or reorder a line, in the notation of JSON, and ends the line.
