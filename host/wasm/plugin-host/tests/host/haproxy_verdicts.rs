@@ -3,7 +3,7 @@
 //! A `case.json` records them as `"haproxy": { "accepts": BOOL, "says": TEXT }`. The case needs a `haproxy.cfg`, next
 //! to it or under `files/`, that loads the other files by relative path. `says` is a substring of HAProxy's output, and
 //! `"silent": true` means that it prints no warning or error. If versions differ, a field can be an object keyed by
-//! version.
+//! the version from which its value applies.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -59,6 +59,7 @@ fn recorded_verdicts_match_haproxy() {
     let (_, verdict_cases) = cases();
     let check = |version: &str| -> Vec<String> {
         let binary = tools::haproxy(version);
+        let version = &branch_of(&binary);
         verdict_cases
             .iter()
             .filter_map(|case| case.differs(version, &binary))
@@ -98,6 +99,14 @@ fn every_validator_finds_something_that_haproxy_accepts() {
         missing.is_empty(),
         "{missing:?} have no case with a finding in files that HAProxy accepts"
     );
+}
+
+/// Returns a version such as `3.5`. With `TEST_HAPROXY`, it differs from the one in the binary's name.
+fn branch_of(haproxy: &Path) -> String {
+    let output = Command::new(haproxy).arg("-v").output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    let version = text.strip_prefix("HAProxy version ").unwrap();
+    version.split(['.', '-']).take(2).collect::<Vec<_>>().join(".")
 }
 
 /// Returns the names of all plugins with validator cases, and the cases that record HAProxy's verdict.
@@ -209,9 +218,11 @@ impl<T> PerVersion<T> {
     fn for_version(&self, version: &str) -> &T {
         match self {
             Self::All(value) => value,
-            Self::Each(values) => values
-                .get(version)
-                .unwrap_or_else(|| panic!("the case has no verdict for HAProxy {version}")),
+            Self::Each(values) => {
+                let newest = values.iter().rfind(|(since, _)| since.as_str() <= version);
+                let (_, value) = newest.unwrap_or_else(|| panic!("the case has no verdict for HAProxy {version}"));
+                value
+            }
         }
     }
 }
