@@ -325,7 +325,7 @@ spec:
                         type: array
                       random:
                         default: false
-                        description: 'Give the plugin unpredictable random numbers. Default: false.'
+                        description: 'Declare that the plugin''s results depend on random numbers, which every request handler gets. Default: false.'
                         type: boolean
                       responses:
                         description: 'Let the plugin see the status and headers of responses, and edit or replace them. Default: false.'

@@ -541,7 +541,7 @@ spec:
                 description: Settings for template rendering.
                 properties:
                   libraryEdition:
-                    description: A set of the bundled libraries that a stored configuration may name.
+                    description: Has no effect. A stored configuration may name `v3`, and the other values are rejected.
                     enum:
                     - v1
                     - v2

@@ -75,7 +75,7 @@
     UnsafeValue:
       cause: >-
         A value cannot be [escaped](../haproxy/templates.md#escaping) for the place where a template prints it, or exceeds
-        [HAProxy's limit](../operations/validation.md#limits) for that place.
+        [HAProxy's limit](limits.md#validation) for that place.
       fix: Correct or shorten the value. In your own template, use the filter for that place.
     WriteFailed:
       cause: >-
@@ -157,7 +157,7 @@
     HostnameConflict:
       cause: >-
         Two listeners of a Gateway have the same port and host name. On a shared Gateway, it is also the status of a route whose host
-        [another object has](../routing/gateway-api.md#who-gets-a-host).
+        [another object has](../migration/moving-to-gateway-api.md#who-gets-a-host).
       fix: Change the port or the host name of one of them.
     Invalid:
       cause: >-

@@ -328,7 +328,7 @@
 - text: |
     ## Metrics of certificates
 
-    The controller exports these metrics if it [issues certificates](../operations/components.md#built-in-issuer).
+    The controller exports these metrics if it [issues certificates](../operations/certificates.md#built-in-issuer).
   metrics:
     - name: haptic_certificate_expiry_timestamp_seconds
       type: gauge

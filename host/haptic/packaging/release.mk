@@ -61,6 +61,14 @@ image-haproxies: images-prerequisites
 images: image-haproxies $(PACKAGED_BUILD) ## Build the OCI images in OUT, without a daemon or a base image
 	host/haptic/packaging/images.sh $(PACKAGED) $(IMAGE_HAPROXIES)/$(ARCH) $(OUT)
 
+LOCAL_IMAGES := $(CARGO_TARGET_DIR)/images
+
+.PHONY: local-images
+local-images: image-haproxies announce-debug build-run ## Pack the binary of `make run` into image archives for kind or k3d, in target/images
+	mkdir -p $(LOCAL_IMAGES) && strip -o $(LOCAL_IMAGES)/haptic $(DEBUG)
+	host/haptic/packaging/images.sh $(LOCAL_IMAGES)/haptic $(IMAGE_HAPROXIES)/$(ARCH) $(LOCAL_IMAGES)
+	host/haptic/packaging/export-images.sh $(LOCAL_IMAGES)/images $(LOCAL_IMAGES)
+
 # Everything that can fail quickly comes before the builds.
 .PHONY: release
 release: ## Build the archives, images, charts and SBOMs of all ARCHITECTURES in OUT, and sign them with COSIGN_KEY

@@ -1,5 +1,5 @@
 //! `translate`, which lets the native translator or a pure filter read objects and make declarations.
-//! docs/haproxy/writing-a-library.md has the protocol for filters.
+//! This crate's README has the protocol for filters.
 
 mod lookups;
 mod native;

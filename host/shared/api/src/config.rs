@@ -417,7 +417,7 @@ pub struct Templating {
     pub library_edition: Option<LibraryEdition>,
 }
 
-/// A set of the bundled libraries that a stored configuration may name.
+/// Has no effect. A stored configuration may name `v3`, and the other values are rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LibraryEdition {

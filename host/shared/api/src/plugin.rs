@@ -151,7 +151,7 @@ pub enum PartialBody {
 pub struct PluginGrants {
     /// Give the plugin the real time. Default: false.
     pub clock: bool,
-    /// Give the plugin unpredictable random numbers. Default: false.
+    /// Declare that the plugin's results depend on random numbers, which every request handler gets. Default: false.
     pub random: bool,
     /// The Secrets that the plugin may read, as `NAME` in the namespace of each policy that selects the plugin, or as
     /// `NAMESPACE/NAME`.

@@ -1,4 +1,4 @@
-//! Runs the commands of the quick start for a cluster, from the release archive and outside the checkout.
+//! Runs the commands of the quick start for a cluster, in a directory with the binary and the charts of a checkout.
 
 use std::{
     fs,
@@ -10,15 +10,14 @@ use std::{
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Guide, binary,
-    cluster::{Cluster, built_images, tool},
+    cluster::{Cluster, tool},
 };
 use haptic_test_support::tools;
-use serde_json::Map;
+use serde_json::{Map, Value, json};
 
 use crate::{helm::root, published::run};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-const REGISTRY: &str = "registry.example/team";
 /// Takes the place of the download that the guide links to. The controllers are running by then.
 const INSTALL_GATEWAY_API: &str = r#"
 ```sh
@@ -41,24 +40,15 @@ fn the_quick_start_works_with_ipv6_only() -> Result<()> {
     follow_quick_start(&["--ipv6"])
 }
 
-/// The test cluster has a registry of its own, so [`push_the_images`] covers that section.
+/// [`load_archives`] takes the place of kind and k3d, which need Docker.
 fn follow_quick_start(flags: &[&str]) -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let [haptic, home] = ["haptic", "home"].map(|name| directory.path().join(name));
-    // Debug information would take long to compress.
-    run(Command::new("strip").arg("-o").args([&haptic, &binary()]))?;
-    run(Command::new(root().join("host/haptic/packaging/archive.sh"))
-        .args([&haptic, &home])
-        .env("GZIP_LEVEL", "1"))?;
+    let home = directory.path().join("home");
+    fs::create_dir_all(home.join("target/debug"))?;
+    symlink(binary(), home.join("target/debug/haptic"))?;
+    symlink(root().join("charts"), home.join("charts"))?;
 
-    let built = built_images();
-    let images = Map::from_iter([
-        (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
-        (
-            format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"),
-            built["haptic-haproxy:3.4"].clone(),
-        ),
-    ]);
+    let images = load_archives(directory.path())?;
     let cluster = Cluster::start_with(images, &[&["--load-balancers", "--kubelet-defaults"], flags].concat())?;
 
     fs::create_dir(home.join("bin"))?;
@@ -70,16 +60,41 @@ fn follow_quick_start(flags: &[&str]) -> Result<()> {
     let text = fs::read_to_string(page())?;
     let gateway = section(&text, "Use Gateway API")?;
     let text = text
-        .replace(section(&text, "Push the images")?, "")
+        .replace(section(&text, "Load the images")?, "")
         .replace(gateway, &format!("{INSTALL_GATEWAY_API}{gateway}"));
     let result = Guide::parse(&page(), &text)?.run(|shell| {
         shell.current_dir(&home).env_clear().env("HOME", &home);
         shell
             .env("PATH", format!("{}/bin:{}", home.display(), tools::search_path()))
             .env("KUBECONFIG", cluster.kubeconfig());
-        shell.env("REGISTRY", REGISTRY).env("GATEWAY_CRDS", definitions);
+        shell.env("GATEWAY_CRDS", definitions);
     });
     result.with_context(|| describe(&cluster))
+}
+
+/// Writes the archives as `make local-images` does, and returns their images under the names that they contain.
+fn load_archives(directory: &Path) -> Result<Map<String, Value>> {
+    let built = tools::cache().join("cluster-images/images");
+    run(Command::new(root().join("host/haptic/packaging/export-images.sh")).args([&built, directory]))?;
+
+    let layout = directory.join("layout");
+    let mut images = Map::new();
+    for reference in ["haptic", "haptic-haproxy"] {
+        let archive = directory.join(format!("{reference}.tar"));
+        let manifest = Command::new("tar")
+            .arg("-xOf")
+            .arg(&archive)
+            .arg("manifest.json")
+            .output()?;
+        let manifest: Value = serde_json::from_slice(&manifest.stdout)?;
+        let name = manifest[0]["RepoTags"][0].as_str().context("the image has no name")?;
+
+        let source = format!("docker-archive:{}", archive.display());
+        let destination = format!("oci:{}:{reference}", layout.display());
+        run(Command::new("skopeo").args(["copy", "--quiet", &source, &destination]))?;
+        images.insert(name.to_owned(), json!({ "layout": layout, "reference": reference }));
+    }
+    Ok(images)
 }
 
 /// Returns the objects on the path of a request, and haptic's latest log lines.
@@ -107,8 +122,9 @@ pub(crate) fn push_the_images(release: &Path, registry: &str) -> Result<()> {
         settings.join("registries.conf"),
         format!("[[registry]]\nlocation = \"{host}\"\ninsecure = true\n"),
     )?;
-    let text = fs::read_to_string(page())?;
-    Guide::parse(&page(), section(&text, "Push the images")?)?.run(|shell| {
+    let page = root().join("docs/operations/install.md");
+    let text = fs::read_to_string(&page)?;
+    Guide::parse(&page, section(&text, "Push with skopeo")?)?.run(|shell| {
         shell
             .current_dir(release)
             .env("HOME", home.path())

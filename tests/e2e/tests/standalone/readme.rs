@@ -1,4 +1,4 @@
-//! The README's example of one's own HAProxy configuration. Its validator needs a toolchain, so `tools/authors.rs` runs that.
+//! The README's examples.
 
 use std::path::Path;
 
@@ -9,12 +9,9 @@ use crate::first_use::Directory;
 
 const README: &str = include_str!("../../../../README.md");
 
-#[test]
-#[ignore = "make test"]
-fn own_configuration_follows_a_service_without_a_reload() -> Result<()> {
-    let section = README
-        .split("\n## ")
-        .find(|section| section.starts_with("Your own HAProxy configuration follows a Service"));
+/// Runs the commands of one section in an empty directory.
+fn follow(title: &str) -> Result<()> {
+    let section = README.split("\n## ").find(|section| section.starts_with(title));
     let directory = Directory::new()?;
     let shell = directory.shell("")?;
     Guide::parse(Path::new("README.md"), section.context("the section is missing")?)?.run(|guide| {
@@ -22,4 +19,22 @@ fn own_configuration_follows_a_service_without_a_reload() -> Result<()> {
             .current_dir(&directory.0)
             .envs(shell.get_envs().filter_map(|(name, value)| Some((name, value?))));
     })
+}
+
+#[test]
+#[ignore = "make test"]
+fn migrate_reports_what_differs() -> Result<()> {
+    follow("Leave ingress-nginx")
+}
+
+#[test]
+#[ignore = "make test"]
+fn own_configuration_follows_a_service_without_a_reload() -> Result<()> {
+    follow("Keep your haproxy.cfg")
+}
+
+#[test]
+#[ignore = "make test"]
+fn a_rule_rejects_an_open_route() -> Result<()> {
+    follow("Enforce your rules")
 }

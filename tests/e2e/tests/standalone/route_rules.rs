@@ -11,9 +11,13 @@ use sha2::{Digest as _, Sha256};
 use crate::product::workspace::Workspace;
 
 const RECIPE: &str = include_str!("../../../../docs/recipes/route-rules.md");
-const README: &str = include_str!("../../../../README.md");
 
 const MANUAL: &str = include_str!("../../../../docs/plugins/route-rules.md");
+
+/// Returns the manual's page up to its first section.
+fn introduction() -> &'static str {
+    MANUAL.split("\n## ").next().unwrap_or_default()
+}
 
 /// Returns the value `routeRules` of a page, merged from all its examples.
 fn rules(page: &str) -> Result<Value> {
@@ -207,17 +211,17 @@ fn each_rule_of_the_recipe_reports_its_violation_and_admits_a_compliant_route() 
 
 #[test]
 #[ignore = "make test"]
-fn the_rule_of_the_readme_gives_the_message_that_it_shows() -> Result<()> {
+fn the_first_rule_of_the_manual_gives_the_message_that_it_shows() -> Result<()> {
     let mut open = ingress("admin", "shop.example");
     open["metadata"]["annotations"] = json!({});
     open["spec"]["rules"][0]["http"]["paths"][0]["path"] = "/admin".into();
     let objects = [surroundings(), vec![open, ingress("restricted", "other.example")]];
-    let mut findings = findings(&values(&rules(README)?), &objects.concat())?;
+    let mut findings = findings(&values(&rules(introduction())?), &objects.concat())?;
     findings.retain(|finding| finding["code"] == "RefusedByValidator");
 
-    let shown = README
+    let shown = introduction()
         .lines()
-        .find_map(|line| line.strip_prefix("Ingress shop/admin: "))
+        .find_map(|line| line.strip_prefix("error: Ingress shop/admin: "))
         .context("no message")?;
     let (_, shown) = shown.split_once(": ").context("the message names no plugin")?;
     let [finding] = &findings[..] else {
@@ -241,7 +245,7 @@ fn a_validator_of_a_configuration_without_routes_gets_a_warning() -> Result<()> 
         "libraries": [],
         "metrics": { "haproxy": { "enabled": false } },
         "config": { "haproxyConfig": { "template": template } },
-        "routeRules": rules(README)?,
+        "routeRules": rules(introduction())?,
     });
     let findings = findings(&values, &[])?;
     let is_warning = |finding: &Value| {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{Guide, Network, builds, get, stop_directory_processes, within};
+use haptic_e2e::{Guide, Network, binary, builds, get, stop_directory_processes, within};
 use haptic_test_support::tools::search_path;
 pub(crate) use haptic_test_support::{repository, tools::cache};
 use rustix::process::{Pid, Signal, kill_process};
@@ -30,16 +30,16 @@ pub(crate) async fn take_first_steps(haptic: &Path) -> Result<()> {
     write_a_plugin(&user)
 }
 
-/// Runs the quick start on a release archive. HAProxy is where Debian's packages put it: in an `sbin` that is not in `PATH`.
-pub(crate) fn follow_the_quick_start(archive: &Path) -> Result<()> {
+/// HAProxy is where Debian's packages put it: in an `sbin` that is not in `PATH`.
+#[test]
+#[ignore = "make test-tools"]
+fn the_quick_start_works_with_the_binary_in_a_checkout() -> Result<()> {
     // The guide uses fixed ports and promises to need no root, so it gets its own network and an ordinary user.
     const ISOLATE: &str = r#"ip link set lo up && exec unshare --map-user=1000 --map-group=1000 bash "$@""#;
     let home = tempfile::Builder::new().prefix("u").rand_bytes(6).tempdir_in("/tmp")?;
     let home = home.path();
-    symlink(
-        archive,
-        home.join(archive.file_name().context("the archive has no name")?),
-    )?;
+    fs::create_dir_all(home.join("target/debug"))?;
+    symlink(binary(), home.join("target/debug/haptic"))?;
     fs::create_dir(home.join("sbin"))?;
     symlink(&builds(&["3.2"])[0].path, home.join("sbin/haproxy"))?;
     let mut shell = Command::new("unshare");
@@ -61,7 +61,7 @@ pub(crate) fn follow_the_quick_start(archive: &Path) -> Result<()> {
     followed.with_context(|| {
         format!(
             "haptic.log:\n{}",
-            fs::read_to_string(home.join("haptic.log")).unwrap_or_default()
+            fs::read_to_string(home.join("haptic-demo/haptic.log")).unwrap_or_default()
         )
     })
 }

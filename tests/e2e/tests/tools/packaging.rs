@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::binary;
 use haptic_test_support::modules::{BuiltinPlugin, builtin_plugins};
 
-use crate::new_user::{follow_the_quick_start, repository, succeed, take_first_steps};
+use crate::new_user::{repository, succeed, take_first_steps};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const FILES: [&str; 9] = [
@@ -102,7 +102,6 @@ async fn the_archive_is_reproducible_and_works_for_a_new_user() -> Result<()> {
             .current_dir(&first),
     )?;
     check_files(&first.join(&name))?;
-    follow_the_quick_start(&first.join(format!("{name}.tar.gz")))?;
     take_first_steps(&first.join(name).join("bin/haptic")).await
 }
 

@@ -1,7 +1,7 @@
 //! Generates the chart's README from its values schema and its default values.
 
 use anyhow::{Context as _, Result};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{default_values, values_schema};
 use crate::{Inputs, markdown::one_line, schema::text};
@@ -18,6 +18,12 @@ This reference is generated from `values.schema.json` and `values.yaml`. Helm re
 reports its path. `NAME` is a key that you choose, and `[]` is a list entry.
 ";
 
+/// The values that are the spec of a custom resource. The reference of the CRDs has their fields.
+const SPECS: [(&str, &str); 2] = [
+    ("config", "HAProxyTemplateConfig"),
+    ("plugins.NAME.spec", "HAProxyPlugin"),
+];
+
 pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     let schema = values_schema(&inputs.root)?;
     let values = default_values(&inputs.root)?;
@@ -31,7 +37,7 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
         .context("the values schema has no properties")?
     {
         let structured = property["properties"].is_object() || property["additionalProperties"]["$ref"].is_string();
-        if !structured {
+        if !structured || SPECS.iter().any(|(spec, _)| spec == name) {
             general.add(name, property, &values[name.as_str()]);
             continue;
         }
@@ -62,6 +68,12 @@ impl Reference<'_> {
             .and_then(|name| self.schema.pointer(name.strip_prefix('#')?))
             .cloned();
         let schema = &named.map_or_else(|| schema.clone(), |named| merged(named, schema));
+        if let Some((_, kind)) = SPECS.iter().find(|(spec, _)| *spec == path) {
+            let page = format!("../../docs/reference/crds.md#{}", kind.to_lowercase());
+            let description = format!("{} See [its fields]({page}).", text(&schema["description"]));
+            self.row(path, &json!({ "type": "object", "description": description }), default);
+            return;
+        }
         if let Some(properties) = schema["properties"].as_object() {
             for (name, property) in properties {
                 self.add(&format!("{path}.{name}"), property, &default[name.as_str()]);

@@ -49,7 +49,7 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
     }
     body += &format!("\n## Exit codes\n{}", exit_codes(top)?);
     body += "\n[Offline commands](../operations/standalone.md#exit-codes-and-reports) has the details for `validate`, `render` and \
-             `diff`.\nAs PID 1, the [agent](../operations/components.md#container-requirements) exits with 128 plus the signal number \
+             `diff`.\nAs PID 1, the [agent](../operations/agent.md#container-requirements) exits with 128 plus the signal number \
              if signals keep killing it.\n";
     let variables = variables(&inputs.root)?.into_iter();
     let variables = variables.map(|variable| [code(&variable.name), variable.commands, variable.meaning]);

@@ -356,7 +356,7 @@ const SAME: &[(&str, &str)] = &[
     ),
 ];
 
-/// Expressions with haptic's results as JSON. `docs/haproxy/templates.md` lists these differences.
+/// Expressions with haptic's results as JSON. `docs/haproxy/templates.md` and this crate's README list these differences.
 const DIFFERENT: &[(&str, &str)] = &[
     ("{'b': 1, 'a': 2} | list", r#"["a", "b"]"#),
     ("3 | round(0, 'ceil') | string", r#""3""#),
