@@ -451,3 +451,33 @@ impl std::fmt::Display for ConfigName {
         write!(f, "HAProxyTemplateConfig {}/{}", self.namespace, self.name)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use haptic_model::SourceLocation;
+    use serde_json::json;
+
+    use super::*;
+
+    fn compare(chart: &str, application: &str) -> Option<Ordering> {
+        let labels = json!({ "helm.sh/chart": chart, "app.kubernetes.io/version": application });
+        let metadata = json!({ "name": "haptic", "namespace": "haptic", "labels": labels });
+        let config =
+            json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyTemplateConfig", "metadata": metadata });
+        let source = SourceLocation {
+            file: "".into(),
+            line: 0,
+            column: 0,
+        };
+        chart_release(&ConfigObjects::select(
+            RawObject::new(&config, "haptic", source).map(Arc::new),
+        ))
+    }
+
+    #[test]
+    fn only_the_application_version_of_a_chart_names_another_release() {
+        assert_eq!(compare("haptic-99.0.0", env!("CARGO_PKG_VERSION")), None);
+        assert_eq!(compare("haptic-0.1.0", "99.0.0"), Some(Ordering::Greater));
+        assert_eq!(compare("haptic-99.0.0", "0.1.0"), Some(Ordering::Less));
+    }
+}
