@@ -93,10 +93,10 @@
       fix: Remove it, or move it to the object that the message names. The [annotation reference](annotations.md) gives the reasons.
     LimitExceeded:
       cause: >-
-        The password hashes of a namespace cost too much in total, so some users cannot log in. Or `proxy-buffer-size` is larger than the
+        A namespace has more than 32,768 DES hashes, so some users cannot log in. Or `proxy-buffer-size` is larger than the
         limit for headers, or an [address list](../routing/access-control.md#address-lists) has too many networks.
       fix: >-
-        Use [cheaper hashes](../routing/authentication.md#passwords) or external authentication. For headers, raise the setting `max_header_bytes`.
+        Use [bcrypt](../routing/authentication.md#passwords) or external authentication. For headers, raise the setting `max_header_bytes`.
         For a list, merge or remove networks.
     PrivateDestination:
       cause: Requests have failed, because an ExternalName or the name in `auth-url` resolves to a private address. It ends with the first later response of a backend, or 10 minutes after the last failure.
