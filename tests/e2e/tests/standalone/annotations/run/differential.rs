@@ -69,6 +69,8 @@ const CORRECTED: [&str; 2] = [
     "native-access.yaml:auth-cache-with-api-keys",
     "native-access.yaml:many-expensive-hashes",
 ];
+/// The options that the release does not have.
+const NEW_OPTIONS: [&str; 3] = ["auth-protocol", "auth-sent-headers", "fixed-response-exempt"];
 /// The headers that describe a page of HAProxy.
 const PAGE_HEADERS: [&str; 3] = ["content-type", "content-length", "cache-control"];
 /// The files that run without a long run or `HAPTIC_CASES`.
@@ -129,7 +131,9 @@ fn load(directory: &str) -> Result<Vec<Source>> {
         let is_sampled =
             source.case.has_default_configuration() && SAMPLE.iter().any(|file| source.label.starts_with(file));
         let needs_only_haproxy = !source.case.oauth2_proxy && !source.mentions("gunicorn");
-        let is_comparable = source.case.edited_library.is_none() && !CORRECTED.contains(&source.label.as_str());
+        let is_new = NEW_OPTIONS.iter().any(|option| source.mentions(option));
+        let is_comparable =
+            !is_new && source.case.edited_library.is_none() && !CORRECTED.contains(&source.label.as_str());
         if (wants_all || is_sampled) && needs_only_haproxy && is_comparable {
             let mut document = source.document.clone();
             document["nginx"] = Value::Null;
