@@ -3,7 +3,7 @@
 #
 # usage: export-images.sh LAYOUT OUT      LAYOUT is the OCI layout that images.sh has written
 #
-# The images are named after the registry `localhost`, so a node that lacks one cannot pull a stranger's image of that name.
+# The images are named after the registry `localhost`, so a node that lacks one cannot pull an unrelated image of that name.
 set -euo pipefail
 # shellcheck source=host/haptic/packaging/common.sh
 . "$(dirname "$0")/common.sh"
