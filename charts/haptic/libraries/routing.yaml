@@ -212,14 +212,14 @@ spec:
           end
         end
 
-        -- A 0.6.0 agent has no `admit_connection`. As in that release, an address list closes the route, and a limit has no effect.
-        local function admit_without_list(txn)
-          if not txn:get_var("txn.filters"):find('"addresses"') then txn:set_var("txn.is_admitted", 1) end
+        -- A 0.6.0 agent has no `admit_connection`. As in that release, access control closes the route, and a limit has no effect.
+        local function admit_unless_guarded(txn)
+          if not txn:get_var("txn.filters"):find("guard=1") then txn:set_var("txn.is_admitted", 1) end
         end
 
         core.register_converters("try_decision", engine.convert)
         core.register_action("find_route", { "tcp-req" }, action(engine.route_connection))
-        core.register_action("admit_connection", { "tcp-req" }, engine.admit_connection or admit_without_list)
+        core.register_action("admit_connection", { "tcp-req" }, engine.admit_connection or admit_unless_guarded)
         core.register_action("decide", { "http-req" }, action(engine.decide))
         core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
         core.register_action("review_response", { "http-res" }, engine.review_response)
