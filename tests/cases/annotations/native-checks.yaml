@@ -114,6 +114,7 @@ cases:
       - {paths: [/13], annotations: {plugins: "[{"}}
       - {paths: [/14], annotations: {firewall: absent}}
       - {paths: [/15], annotations: {jwt-isuer: issuer}}
+      - {paths: [/16], annotations: {shared-rate-limit: 1/48h}}
       - *fallback
     findings:
       - InvalidValue haptic.rs/jwt-audiences
@@ -124,6 +125,7 @@ cases:
       - InvalidValue haptic.rs/jwt-algorithms
       - InvalidValue haptic.rs/plugins
       - InvalidValue did you mean
+      - InvalidValue 1 request per day
       - ReferenceNotPermitted
       - UnresolvedReference the JWT check ... missing
       - UnresolvedReference request_checks.allowed_urls
@@ -131,5 +133,5 @@ cases:
       - UnresolvedReference no firewall
       - RouteClosed
     requests:
-      - {path: [/1, /2, /3, /4, /5, /6, /7, /8, /9, /10, /11, /12, /13, /14, /15], headers: *alice, expect: 403}
+      - {path: [/1, /2, /3, /4, /5, /6, /7, /8, /9, /10, /11, /12, /13, /14, /15, /16], headers: *alice, expect: 403}
       - {expect: {backend: other}}

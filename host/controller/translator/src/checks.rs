@@ -147,8 +147,14 @@ pub(crate) fn declare(
         let result = declaration::declare(translation, &check)?;
         if let Err(problem) = &result {
             let message = format!("{} cannot be enforced: {problem}", pending.label);
-            let secrets = used_secrets(translation, &check, &pending.secrets)?;
-            report_failure(translation, tenant, &secrets, message)?;
+            if pending.limit.is_some() {
+                // A limit refers to nothing, so only its rates can be the cause.
+                let finding = Finding::invalid(message, "correct the rates");
+                translation.warn_at_option("shared-rate-limit", finding);
+            } else {
+                let secrets = used_secrets(translation, &check, &pending.secrets)?;
+                report_failure(translation, tenant, &secrets, message)?;
+            }
         }
         let mut services = Vec::new();
         for ProviderUrl { option, url } in &pending.providers {
