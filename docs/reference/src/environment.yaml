@@ -33,6 +33,24 @@
 - name: SSL_CERT_FILE
   commands: All that fetch or push plugins
   meaning: A CA bundle that replaces the system's CAs.
+- name: SSL_CERT_DIR
+  commands: "`run DIRECTORY`, `agent`"
+  meaning: A directory of CAs that replaces the system's CAs for logins and request plugins.
+- name: HAPTIC_RATE_LIMIT_STORE
+  commands: "`run DIRECTORY`, `agent`"
+  meaning: The URL of the [store](../routing/rate-limits.md#sharing-a-limit-between-all-pods).
+- name: HAPTIC_RATE_LIMIT_STORE_PASSWORD
+  commands: "`run DIRECTORY`, `agent`"
+  meaning: The store's password.
+- name: HAPTIC_RATE_LIMIT_STORE_TLS_DIR
+  commands: "`run DIRECTORY`, `agent`"
+  meaning: A directory with `ca.crt`, `tls.crt` and `tls.key` for the store.
+- name: HAPTIC_REQUEST_PROXY
+  commands: "`run DIRECTORY`, `agent`"
+  meaning: The URL of an outbound proxy for logins and request plugins.
+- name: HAPTIC_REQUEST_NO_PROXY
+  commands: "`run DIRECTORY`, `agent`"
+  meaning: The hosts that are reached without that proxy, separated by commas.
 - name: HAPTIC_REGISTRY_PASSWORD
   commands: "`plugin push`"
   meaning: The password for `--username`.

@@ -25,10 +25,12 @@ fn page_lists_exactly_the_variables_that_the_binary_reads() -> Result<()> {
     {
         let calls = between(&text, "env::var(\"", "\"").chain(between(&text, "env::var_os(\"", "\""));
         let constants = between(&text, "&str = \"", "\"").filter(|value| value.starts_with("HAPTIC_"));
+        let inherited = between(&text, "const INHERITED", "];").flat_map(|list| list.split('"').skip(1).step_by(2));
         // Fault injection is only for tests.
         names.extend(
             calls
                 .chain(constants)
+                .chain(inherited)
                 .filter(|name| !name.starts_with("HAPTIC_FAULT"))
                 .map(str::to_owned),
         );
