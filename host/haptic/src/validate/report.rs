@@ -8,7 +8,7 @@ use std::{
 
 use haptic_model::{Finding, Severity};
 use haptic_pipeline::validation_tests::{TestResult, TestResults};
-use haptic_util::html_escape;
+use haptic_util::{counted, html_escape};
 use serde::Serialize;
 
 /// The reasons of a RoutePolicy's findings with which it does not apply to a target, or to anything.
@@ -119,8 +119,9 @@ impl<'a> Report<'a> {
         if let Some(closed) = self.closed_routes {
             let _ = writeln!(
                 text,
-                "{closed} closed routes, {} policies that miss a target",
-                self.unapplied_policies
+                "{}, {} a target",
+                counted(closed, "closed route", "closed routes"),
+                counted(self.unapplied_policies, "policy that misses", "policies that miss")
             );
         }
         let _ = writeln!(

@@ -191,7 +191,7 @@ fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result
     let lenient = directory.run("haptic validate site")?;
     let strict = directory.run("haptic validate --strict site")?;
     assert_eq!((lenient.code, strict.code), (0, 1), "{}", lenient.err);
-    assert!(lenient.out.contains("1 closed routes, 1 policies"), "{}", lenient.out);
+    assert!(lenient.out.contains("1 closed route, 1 policy"), "{}", lenient.out);
     for expected in [
         "{name: unused}",
         "`localhost` is not an IP",
