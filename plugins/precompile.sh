@@ -19,8 +19,8 @@ if [ -z "$compiler" ]; then
   cd "$(dirname "$0")/.."
   unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS RUSTC_WORKSPACE_WRAPPER CARGO_BUILD_TARGET "${!CARGO_PROFILE_@}"
   CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$target \
-    "${CARGO:-cargo}" build --quiet --locked --package haptic-wasm-engine "${features[@]}" --target-dir "$target"
-  compiler=$target/debug/haptic-precompile
+    "${CARGO:-cargo}" build --quiet --locked --profile precompile --package haptic-wasm-engine "${features[@]}" --target-dir "$target"
+  compiler=$target/precompile/haptic-precompile
 fi
 
 mkdir -p "$modules/images"

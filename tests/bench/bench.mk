@@ -1,15 +1,16 @@
 # The targets that run benchmarks. The Makefile includes this file, and docs/performance.md has the methods.
 
-BENCH := HAPTIC_BIN=$(DIST) HAPTIC_PLUGINS_DIR=$(PLUGINS) HAPTIC_GUESTS_DIR=$(GUESTS) \
-  TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/dist/haptic-bench
+BENCH := HAPTIC_BIN=$(RELEASE) HAPTIC_PLUGINS_DIR=$(PLUGINS) HAPTIC_GUESTS_DIR=$(GUESTS) \
+  TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/release/haptic-bench
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))
 # The proxies that ARGS selects for bench-requests. If it names none, all run, including the baseline.
 BENCH_PROXIES = $(or $(filter baseline haptic% haproxy% nginx traefik --help,$(ARGS)),baseline)
 
+# The baseline is a `release` build too, so a ratio does not include a difference of profiles.
 .PHONY: build-bench
-build-bench: dist-plugins
-	$(DIST_BUILD) -p haptic -p haptic-bench
+build-bench: build
+	$(CARGO) build --release -p haptic -p haptic-bench
 
 .PHONY: bench
 bench: haproxies build-bench guests ## Benchmark the load, calls and memory of plugins

@@ -22,7 +22,7 @@ PLUGINS := $(PLUGINS)-$(ARCH)
 export CARGO_TARGET_$(shell tr a-z- A-Z_ <<<$(CROSS_TARGET))_LINKER ?= $(ARCH)-linux-gnu-gcc
 endif
 
-# The binary for images and benchmarks. It uses link-time optimisation, which makes the build slower.
+# The binary for archives and images. It uses link-time optimisation, which makes the build slower.
 dist_of = $(CARGO_TARGET_DIR)/$(patsubst %,%-unknown-linux-gnu/,$(filter-out $(HOST_ARCH),$(1)))dist/haptic
 DIST := $(call dist_of,$(ARCH))
 IMAGE_HAPROXIES := $(HAPTIC_CACHE)/image-haproxy
