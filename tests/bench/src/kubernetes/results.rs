@@ -39,19 +39,17 @@ impl Results {
         self.tables().iter().for_each(Table::print);
         println!();
         self.print_ratios();
-        for (
-            scenario,
-            Measurement {
-                reloads,
-                failed_requests,
-                ..
-            },
-        ) in &self.changes
-        {
+        for (scenario, time) in &self.creations {
+            println!("{}: {} for {}", scenario.name, seconds(*time), scenario.label());
+        }
+        for (Scenario { name, .. }, measurement) in &self.changes {
             println!(
-                "{}: {reloads} reloads, {failed_requests} failed requests",
-                scenario.name
+                "{name}: {} reloads, {} failed requests",
+                measurement.reloads, measurement.failed_requests
             );
+            if let Some(time) = measurement.cpu.and_then(milliseconds) {
+                println!("{name}: {time} of the controller's CPU time per change");
+            }
         }
     }
 
@@ -60,8 +58,14 @@ impl Results {
     }
 
     /// The previous release is only in the ratios.
-    fn tables(&self) -> [Table; 4] {
-        let headings = ["Routes", "New route", "Endpoint change", "Certificate renewal"];
+    fn tables(&self) -> [Table; 2] {
+        let headings = [
+            "Routes",
+            "New route",
+            "Endpoint change",
+            "Certificate renewal",
+            "Writing a route",
+        ];
         let mut changes = Table::new("changes", &headings);
         let mut sizing = Table::new(
             "sizing",
@@ -73,8 +77,6 @@ impl Results {
                 "Cold start",
             ],
         );
-        let mut writes = Table::new("writes", &["Routes", "Creating all", "Writing one more"]);
-        let mut cpu = Table::new("cpu", &["Routes", "Controller CPU per change"]);
         for (scenario, measurement) in self
             .changes
             .iter()
@@ -83,7 +85,8 @@ impl Results {
             let cell =
                 |kind, figure: fn(&ChangeTimes) -> Duration| milliseconds(figure(measurement.changes.get(&kind)?));
             let latencies = ChangeKind::ALL.map(|kind| cell(kind, |times| times.latency.median()));
-            changes.push(&scenario.label(), latencies);
+            let write = cell(ChangeKind::NewRoute, |times| times.write.median());
+            changes.push(&scenario.label(), latencies.into_iter().chain([write]));
             if scenario.product == Product::Haptic {
                 let memory = measurement
                     .memory_kib
@@ -92,19 +95,9 @@ impl Results {
                     &scenario.label(),
                     memory.into_iter().chain([Some(seconds(measurement.cold_start))]),
                 );
-                let creation = self
-                    .creations
-                    .iter()
-                    .find(|(created, _)| created.label() == scenario.label());
-                let write = cell(ChangeKind::NewRoute, |times| times.write.median());
-                writes.push(&scenario.label(), [creation.map(|(_, time)| seconds(*time)), write]);
-                cpu.push(&scenario.label(), [measurement.cpu.and_then(milliseconds)]);
             }
         }
-        for (scenario, time) in self.creations.iter().filter(|(scenario, _)| !scenario.webhook) {
-            writes.push(&scenario.label(), [Some(seconds(*time)), None]);
-        }
-        [changes, writes, cpu, sizing]
+        [changes, sizing]
     }
 
     fn print_ratios(&self) {
