@@ -1,5 +1,6 @@
 use haptic_model::Severity;
 use haptic_render::Memo;
+use serde_json::{Value, json};
 
 use super::{Fixture, findings, text};
 
@@ -238,8 +239,8 @@ fn uses_terminating_endpoints_when_none_are_ready() {
 #[test]
 fn tls_hosts_get_their_certificates_after_the_default_one() {
     let pair = rcgen::generate_simple_self_signed(["b.example".to_owned()]).unwrap();
-    let pem = serde_json::json!(pair.cert.pem());
-    let key = serde_json::json!(pair.signing_key.serialize_pem());
+    let pem = json!(pair.cert.pem());
+    let key = json!(pair.signing_key.serialize_pem());
     let secret = |name: &str| {
         format!("- {{metadata: {{name: {name}, namespace: shop}}, stringData: {{tls.crt: {pem}, tls.key: {key}}}}}\n")
     };
@@ -251,7 +252,7 @@ fn tls_hosts_get_their_certificates_after_the_default_one() {
         ingress("web", &format!("{}, {tls}", rule("b.example", "/", "Prefix")))
     );
     let rendered = Fixture::libraries()
-        .context(serde_json::json!({"default_certificate": {"namespace": "shop", "name": "fallback"}}))
+        .context(json!({"default_certificate": {"namespace": "shop", "name": "fallback"}}))
         .render(&objects);
     assert_eq!(
         text(&rendered, "ssl/https.crtlist"),
@@ -260,6 +261,43 @@ fn tls_hosts_get_their_certificates_after_the_default_one() {
     let bind = "bind :8443 crt ssl/default.pem alpn h2,http/1.1 crt-list ssl/https.crtlist ssl\n";
     assert!(text(&rendered, "haproxy.cfg").contains(bind));
     assert!(findings(&rendered)[0].contains("Secret shop/gone does not exist"));
+}
+
+#[test]
+fn wildcard_among_many_hosts_excludes_an_older_host_with_a_client_ca() {
+    let pair = rcgen::generate_simple_self_signed(["*.example.test".to_owned()]).unwrap();
+    let secret = |namespace: &str| {
+        let data = json!({ "tls.crt": pair.cert.pem(), "tls.key": pair.signing_key.serialize_pem(), "ca.crt": pair.cert.pem() });
+        json!({ "metadata": { "name": "tls", "namespace": namespace }, "stringData": data })
+    };
+    let tls_ingress = |namespace: &str, year: u16, hosts: &[String], annotations: Value| {
+        let mut spec: Value = serde_norway::from_str(&rule(&hosts[0], "/", "Prefix")).unwrap();
+        spec["ingressClassName"] = "haptic".into();
+        spec["tls"] = json!([{ "hosts": hosts, "secretName": "tls" }]);
+        let created = format!("{year}-01-01T00:00:00Z");
+        let metadata =
+            json!({ "name": "web", "namespace": namespace, "creationTimestamp": created, "annotations": annotations });
+        json!({ "metadata": metadata, "spec": spec })
+    };
+    let mut hosts = vec!["*.example.test".to_owned()];
+    hosts.extend((0..100).map(|index| format!("host-{index}.test")));
+    let client_ca = json!({ "haptic.rs/client-ca-secret": "tls" });
+    let ingresses = json!([
+        tls_ingress("shop", 2020, &["admin.example.test".to_owned()], client_ca),
+        tls_ingress("other", 2021, &hosts, json!({})),
+    ]);
+    let secrets = json!([secret("shop"), secret("other")]);
+
+    let libraries = ["annotations", "ssl"].map(|name| json!({ "name": name, "bundled": true }));
+    let rendered = Fixture(json!({ "libraryRefs": libraries }))
+        .render(&format!("{SHOP}secrets: {secrets}\ningresses: {ingresses}\n"));
+
+    let list = text(&rendered, "ssl/https.crtlist");
+    let entry = list.lines().find(|line| line.contains(" *.example.test"));
+    assert!(
+        entry.is_some_and(|line| line.contains(" !admin.example.test")),
+        "{list}"
+    );
 }
 
 #[test]
@@ -372,7 +410,7 @@ fn unsupported_access_annotations_close_the_route_and_others_only_warn() {
         if annotations.contains(',') {
             continue;
         }
-        let opted_out = Fixture::libraries().context(serde_json::json!({ "unenforced_access_control": "serve" }));
+        let opted_out = Fixture::libraries().context(json!({ "unenforced_access_control": "serve" }));
         assert_eq!(outcome(opted_out), open, "{annotations}");
         let key = annotations.split(':').next().unwrap();
         let enforcing = Fixture::libraries().snippet("handled-annotations/50-own", key);

@@ -24,7 +24,7 @@ use crate::{
 /// The hosts with a client CA, by the wildcard directly above them.
 pub(crate) const CA_HOSTS: Collection<(String,), CaHost> = Collection::new("ingress-ca-hosts");
 
-/// The number of names that one entry excludes.
+/// The number of names that one entry excludes. Its wildcards get equal shares, rounded up.
 const MAX_EXCLUSIONS: usize = 100;
 
 /// The hosts of an Ingress that its certificates may serve besides their own.
@@ -255,14 +255,15 @@ fn secret_to_borrow(translation: &mut Translation, namespace: &str, host: &str) 
 /// to a host's own RSA one, and with it the wildcard's CA.
 fn with_exclusions(translation: &mut Translation, metadata: &Metadata, names: Vec<String>) -> Result<Vec<String>> {
     let mut filters = names.clone();
-    for wildcard in names.iter().filter(|name| name.starts_with("*.")) {
+    let wildcards: Vec<_> = names.iter().filter(|name| name.starts_with("*.")).collect();
+    for &wildcard in &wildcards {
         let others = CA_HOSTS.all(translation, (wildcard,))?;
         let older = others
             .iter()
             .filter(|other| other.namespace != metadata.namespace && *other.created < *metadata.created());
         filters.extend(
             older
-                .take(MAX_EXCLUSIONS / names.len())
+                .take(MAX_EXCLUSIONS.div_ceil(wildcards.len()))
                 .map(|other| format!("!{}", other.host)),
         );
     }
