@@ -11,7 +11,7 @@ run: toolchain announce-debug ## Serve the example shop through a real HAProxy o
 
 .PHONY: build
 build: toolchain announce-release ## Build the release binary with the built-in plugins
-	plugins/build-all.sh $(PLUGINS) --profile release
+	plugins/build-all.sh $(RELEASE_PLUGINS) --profile release
 	$(CARGO) build --release -p haptic
 	@$(RECORD_SOURCES)
 	@echo "built $(RELEASE)"

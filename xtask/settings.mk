@@ -15,6 +15,8 @@ CARGO ?= cargo
 
 # The plugins that the binary embeds, and the modules and tools that the tests use.
 PLUGINS := $(CARGO_TARGET_DIR)/builtin
+# The request engine differs between profiles, so a shared directory would make each build repeat the other.
+RELEASE_PLUGINS := $(PLUGINS)-release
 GUESTS := $(CARGO_TARGET_DIR)/guests
 # TEST_HAPROXY is a binary that the tests run in place of the newest installed version.
 ifdef TEST_HAPROXY

@@ -1,6 +1,6 @@
 # The targets that run benchmarks. The Makefile includes this file, and docs/performance.md has the methods.
 
-BENCH := HAPTIC_BIN=$(RELEASE) HAPTIC_PLUGINS_DIR=$(PLUGINS) HAPTIC_GUESTS_DIR=$(GUESTS) \
+BENCH := HAPTIC_BIN=$(RELEASE) HAPTIC_PLUGINS_DIR=$(RELEASE_PLUGINS) HAPTIC_GUESTS_DIR=$(GUESTS) \
   TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/release/haptic-bench
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))

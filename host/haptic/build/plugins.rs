@@ -40,11 +40,13 @@ pub(crate) fn embed(repository: &Path, out: &Path) -> Result<String, String> {
         .ancestors()
         .nth(5)
         .expect("OUT_DIR is TARGET/PROFILE/build/PACKAGE/HASH/out");
+    let is_debug =
+        env::var_os("HAPTIC_IN_CHECKOUT").is_some() && env::var("PROFILE").is_ok_and(|profile| profile == "debug");
     let directory = target
         .canonicalize()
         .expect("the target directory exists")
-        .join("builtin");
-    if env::var_os("HAPTIC_IN_CHECKOUT").is_some() && env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
+        .join(if is_debug { "builtin" } else { "builtin-release" });
+    if is_debug {
         // Cargo would run this script for every build if the directory were missing.
         fs::create_dir_all(&directory).expect("the target directory is writable");
         println!("cargo::rerun-if-changed={}", directory.display());

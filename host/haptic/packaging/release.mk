@@ -18,13 +18,13 @@ $(if $(filter x86_64 aarch64,$(ARCH)),,$(error ARCH must be x86_64 or aarch64, n
 $(if $(filter-out dist package images image-haproxies push,$(MAKECMDGOALS)),\
   $(error ARCH applies only to dist, package and images; `make release` takes ARCHITECTURES))
 CROSS_TARGET := $(ARCH)-unknown-linux-gnu
-PLUGINS := $(PLUGINS)-$(ARCH)
 export CARGO_TARGET_$(shell tr a-z- A-Z_ <<<$(CROSS_TARGET))_LINKER ?= $(ARCH)-linux-gnu-gcc
 endif
 
 # The binary for archives and images. It uses link-time optimisation, which makes the build slower.
 dist_of = $(CARGO_TARGET_DIR)/$(patsubst %,%-unknown-linux-gnu/,$(filter-out $(HOST_ARCH),$(1)))dist/haptic
 DIST := $(call dist_of,$(ARCH))
+DIST_PLUGINS := $(PLUGINS)-$(ARCH)
 IMAGE_HAPROXIES := $(HAPTIC_CACHE)/image-haproxy
 # The binary that is packaged. If BINARY is set, nothing is built.
 PACKAGED := $(or $(BINARY),$(DIST))
@@ -32,7 +32,7 @@ PACKAGED_BUILD := $(if $(BINARY),,dist)
 # Keeps the builder's paths out of the binary.
 REMAPS = $(or $(CARGO_HOME),$(HOME)/.cargo)=/cargo $(CURDIR)=/haptic $(CARGO_TARGET_DIR)=/target $(shell rustc --print sysroot)=/rust
 DIST_VARIABLES = RUSTFLAGS="$(RUSTFLAGS) $(REMAPS:%=--remap-path-prefix=%)" CFLAGS="$(CFLAGS) $(REMAPS:%=-ffile-prefix-map=%)" \
-  HAPTIC_PLUGINS_DIR=$(PLUGINS)
+  HAPTIC_PLUGINS_DIR=$(DIST_PLUGINS)
 DIST_BUILD = $(DIST_VARIABLES) $(CARGO) build --locked --profile dist $(CROSS_TARGET:%=--target %)
 
 .PHONY: dist
@@ -42,7 +42,7 @@ dist: dist-plugins ## Build the binary for the archive and the images
 
 .PHONY: dist-plugins
 dist-plugins: toolchain announce-dist
-	@$(DIST_VARIABLES) plugins/build-all.sh $(PLUGINS) --profile dist $(CROSS_TARGET:%=--target %)
+	@$(DIST_VARIABLES) plugins/build-all.sh $(DIST_PLUGINS) --profile dist $(CROSS_TARGET:%=--target %)
 
 .PHONY: package
 package: $(PACKAGED_BUILD) ## Build the release archive and its checksum in OUT
