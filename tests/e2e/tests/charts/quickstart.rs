@@ -18,6 +18,8 @@ use serde_json::{Map, Value, json};
 use crate::{helm::root, published::run};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The local port that the guide forwards to HAProxy.
+const FORWARDED_PORT: &str = "18443";
 /// Takes the place of the download that the guide links to. The controllers are running by then.
 const INSTALL_GATEWAY_API: &str = r#"
 ```sh
@@ -31,17 +33,18 @@ kubectl wait --for condition=Established crd --all
 #[test]
 #[ignore = "make test-cluster, long"]
 fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
-    follow_quick_start(&[])
+    follow_quick_start(&[], FORWARDED_PORT)
 }
 
 #[test]
 #[ignore = "make test-cluster, long"]
 fn the_quick_start_works_with_ipv6_only() -> Result<()> {
-    follow_quick_start(&["--ipv6"])
+    // Both tests can run at once.
+    follow_quick_start(&["--ipv6"], "18444")
 }
 
 /// [`load_archives`] takes the place of kind and k3d, which need Docker.
-fn follow_quick_start(flags: &[&str]) -> Result<()> {
+fn follow_quick_start(flags: &[&str], port: &str) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let home = directory.path().join("home");
     fs::create_dir_all(home.join("target/debug"))?;
@@ -61,7 +64,8 @@ fn follow_quick_start(flags: &[&str]) -> Result<()> {
     let gateway = section(&text, "Use Gateway API")?;
     let text = text
         .replace(section(&text, "Load the images")?, "")
-        .replace(gateway, &format!("{INSTALL_GATEWAY_API}{gateway}"));
+        .replace(gateway, &format!("{INSTALL_GATEWAY_API}{gateway}"))
+        .replace(FORWARDED_PORT, port);
     let result = Guide::parse(&page(), &text)?.run(|shell| {
         shell.current_dir(&home).env_clear().env("HOME", &home);
         shell
