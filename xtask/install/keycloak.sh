@@ -5,7 +5,8 @@
 set -euo pipefail
 
 ROOT=$1
-VERSION=26.8.4
+# The newest version whose distribution resolves. For 26.8, only the POM does.
+VERSION=26.7.3
 
 [ "$(cat "$ROOT/installed" 2>/dev/null)" != "$VERSION" ] || exit 0
 "$(dirname "$0")/../scripts/prerequisites.sh" test-logins
