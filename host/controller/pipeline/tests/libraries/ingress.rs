@@ -1,4 +1,4 @@
-use haptic_model::Severity;
+use haptic_model::{Rendered, Severity};
 use haptic_render::Memo;
 use serde_json::{Value, json};
 
@@ -263,17 +263,20 @@ fn tls_hosts_get_their_certificates_after_the_default_one() {
     assert!(findings(&rendered)[0].contains("Secret shop/gone does not exist"));
 }
 
-#[test]
-fn wildcard_among_many_hosts_excludes_an_older_host_with_a_client_ca() {
+/// Renders a wildcard certificate that has 100 further hosts, above older hosts of another namespace with a client CA.
+fn render_wildcard_above(older_hosts: &[String]) -> Rendered {
     let pair = rcgen::generate_simple_self_signed(["*.example.test".to_owned()]).unwrap();
     let secret = |namespace: &str| {
         let data = json!({ "tls.crt": pair.cert.pem(), "tls.key": pair.signing_key.serialize_pem(), "ca.crt": pair.cert.pem() });
         json!({ "metadata": { "name": "tls", "namespace": namespace }, "stringData": data })
     };
     let tls_ingress = |namespace: &str, year: u16, hosts: &[String], annotations: Value| {
-        let mut spec: Value = serde_norway::from_str(&rule(&hosts[0], "/", "Prefix")).unwrap();
-        spec["ingressClassName"] = "haptic".into();
-        spec["tls"] = json!([{ "hosts": hosts, "secretName": "tls" }]);
+        let rules = hosts.iter().map(|host| {
+            let spec: Value = serde_norway::from_str(&rule(host, "/", "Prefix")).unwrap();
+            spec["rules"][0].clone()
+        });
+        let tls = json!([{ "hosts": hosts, "secretName": "tls" }]);
+        let spec = json!({ "ingressClassName": "haptic", "rules": Vec::from_iter(rules), "tls": tls });
         let created = format!("{year}-01-01T00:00:00Z");
         let metadata =
             json!({ "name": "web", "namespace": namespace, "creationTimestamp": created, "annotations": annotations });
@@ -283,15 +286,30 @@ fn wildcard_among_many_hosts_excludes_an_older_host_with_a_client_ca() {
     hosts.extend((0..100).map(|index| format!("host-{index}.test")));
     let client_ca = json!({ "haptic.rs/client-ca-secret": "tls" });
     let ingresses = json!([
-        tls_ingress("shop", 2020, &["admin.example.test".to_owned()], client_ca),
+        tls_ingress("shop", 2020, older_hosts, client_ca),
         tls_ingress("other", 2021, &hosts, json!({})),
     ]);
     let secrets = json!([secret("shop"), secret("other")]);
 
     let libraries = ["annotations", "ssl"].map(|name| json!({ "name": name, "bundled": true }));
-    let rendered = Fixture(json!({ "libraryRefs": libraries }))
-        .render(&format!("{SHOP}secrets: {secrets}\ningresses: {ingresses}\n"));
+    Fixture(json!({ "libraryRefs": libraries })).render(&format!("{SHOP}secrets: {secrets}\ningresses: {ingresses}\n"))
+}
 
+#[test]
+fn wildcard_that_cannot_exclude_every_host_with_a_client_ca_gets_a_warning() {
+    for (count, expected) in [(100, 0), (101, 1)] {
+        let hosts: Vec<_> = (0..count).map(|index| format!("admin-{index}.example.test")).collect();
+        let findings = findings(&render_wildcard_above(&hosts));
+        let warnings = findings.iter().filter(|finding| {
+            finding.contains("other/web") && finding.contains("*.example.test covers more than 100 hosts")
+        });
+        assert_eq!(warnings.count(), expected, "{findings:?}");
+    }
+}
+
+#[test]
+fn wildcard_among_many_hosts_excludes_an_older_host_with_a_client_ca() {
+    let rendered = render_wildcard_above(&["admin.example.test".to_owned()]);
     let list = text(&rendered, "ssl/https.crtlist");
     let entry = list.lines().find(|line| line.contains(" *.example.test"));
     assert!(

@@ -258,14 +258,20 @@ fn with_exclusions(translation: &mut Translation, metadata: &Metadata, names: Ve
     let wildcards: Vec<_> = names.iter().filter(|name| name.starts_with("*.")).collect();
     for &wildcard in &wildcards {
         let others = CA_HOSTS.all(translation, (wildcard,))?;
-        let older = others
+        let mut older = others
             .iter()
             .filter(|other| other.namespace != metadata.namespace && *other.created < *metadata.created());
-        filters.extend(
-            older
-                .take(MAX_EXCLUSIONS.div_ceil(wildcards.len()))
-                .map(|other| format!("!{}", other.host)),
-        );
+        let share = MAX_EXCLUSIONS.div_ceil(wildcards.len());
+        filters.extend(older.by_ref().take(share).map(|other| format!("!{}", other.host)));
+
+        if older.next().is_some() {
+            let message = format!(
+                "{wildcard} covers more than {share} hosts of other namespaces with a client CA; \
+                 an ECDSA certificate keeps the further ones from requesting client certificates"
+            );
+            let hint = "list the hosts in spec.tls instead of the wildcard, or use an RSA certificate";
+            translation.warn(&Finding::warning(Reason::LimitExceeded, message, hint));
+        }
     }
     Ok(filters)
 }
