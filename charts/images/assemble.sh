@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Assembles the root file system of an image: haptic and the HAProxy builds with their shared libraries, and the public
-# CAs. It has the records of the Debian packages for vulnerability scanners, but no shell and no package manager.
+# CAs. It has the licences of the Debian packages and their records for scanners, but no shell and no package manager.
 #
 # usage: assemble.sh INTO HAPTIC HAPROXIES VERSION...      e.g. assemble.sh /image target/dist/haptic /opt/haproxy 3.4
 #

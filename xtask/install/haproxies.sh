@@ -9,7 +9,7 @@
 # patchelf that sets their paths comes from there too. Versions that are already installed and work are kept.
 #
 # ROOT/VERSION/packages lists the packages that the files of a build come from. ROOT/VERSION/records has the same for
-# vulnerability scanners, as the files of an image.
+# vulnerability scanners, and the packages' licences, as the files of an image.
 #
 # environment:
 #   HAPROXY_ARCH      x86_64 or aarch64, by default that of this machine. Another one needs qemu-user.
@@ -38,7 +38,7 @@ version_of() { run_program "$1" -v 2>/dev/null | sed -n '1s/^HAProxy version \([
 is_binary() { [ -x "$1" ] && [ "$(head -c 4 "$1")" = $'\x7fELF' ]; }
 works() {
   is_binary "$ROOT/bin/haproxy-$1" && [[ $(version_of "$ROOT/bin/haproxy-$1") == "$1".* ]] &&
-    [[ -z $NEWEST || -d $ROOT/$1/records ]]
+    [[ -z $NEWEST || -d $ROOT/$1/records/usr/share/doc ]]
 }
 
 missing() {
@@ -69,10 +69,11 @@ candidates() {
 offered() { candidates haproxy | cut -d' ' -f2; }
 
 # Lists haproxy, patchelf and all libraries that they depend on, except virtual packages. base-files names the release.
+# It also has the texts of the common licences, and gcc-N-base has the copyright file of libgcc.
 needed_packages() {
   local libraries
   libraries=$(apt-cache "${APT[@]}" depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks \
-    --no-replaces --no-enhances haproxy patchelf | grep -E '^z?lib[a-z0-9.+-]+$')
+    --no-replaces --no-enhances haproxy patchelf | grep -E '^(z?lib[a-z0-9.+-]+|gcc-[0-9]+-base)$')
   # shellcheck disable=SC2086
   candidates haproxy patchelf base-files libgcc-s1 $libraries | cut -d' ' -f1
 }
@@ -107,11 +108,13 @@ record_packages() {
       echo "$name $version $architecture $suite" >>"$build/packages"
       # The name has the version, because an image can have several builds.
       dpkg-deb --field "$package" | sed '/^Package: /a Status: install ok installed' >"$database/${name}_${version#*:}"
+      install -D -m 644 -t "$build/records/usr/share/doc/$name" "$tree/usr/share/doc/$name/copyright"
     fi
   done
 
   # Scanners select their advisories by these files.
   install -D -m 644 -t "$build/records/etc" "$tree/usr/lib/os-release" "$tree/etc/debian_version"
+  install -D -m 644 -t "$build/records/usr/share/common-licenses" "$tree"/usr/share/common-licenses/*
 }
 
 select_suite() {

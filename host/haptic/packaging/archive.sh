@@ -16,6 +16,7 @@ make_work_directory
 
 "$REPOSITORY/host/haptic/packaging/install.sh" "$haptic" /usr/local "$WORK"
 mv "$WORK/usr/local" "$WORK/$name"
+write_licences "$haptic" "$WORK/$name/share/doc/haptic/THIRD-PARTY-LICENSES"
 tar --create --directory "$WORK" --format=gnu --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 \
   --numeric-owner --mode=u=rwX,go=rX,a-s "$name" | gzip --no-name "-${GZIP_LEVEL:-9}" >"$WORK/archive"
 install -D -m 644 "$WORK/archive" "$out/$name.tar.gz"

@@ -33,6 +33,13 @@ source_date() {
   fi
 }
 
+# write_licences HAPTIC FILE
+write_licences() {
+  need python3 python3
+  "$REPOSITORY/host/haptic/packaging/licences.py" "$(architecture_of "$1")" >"$2" ||
+    fail "cannot list the licences of the dependencies: check that cargo works in $REPOSITORY"
+}
+
 # Sets WORK to a directory that is removed on exit.
 make_work_directory() {
   WORK=$(mktemp -d)

@@ -30,12 +30,14 @@ done
 need buildah buildah
 timestamp=$(source_date)
 make_work_directory
+write_licences "$haptic" "$WORK/THIRD-PARTY-LICENSES"
 
 # build NAME TAG MINOR...
 build() {
   local name=$1 tag=$2 minor id options=()
   shift 2
   "$definitions/assemble.sh" "$WORK/root" "$haptic" "$haproxies" "$@"
+  install -m 644 -t "$WORK/root/usr/share/doc/haptic" "$WORK/THIRD-PARTY-LICENSES"
   for minor in "$@"; do options+=(--label "rs.haptic.haproxy.$minor=${packaged[$minor]}"); done
   options+=(--build-arg "HAPROXY_VERSION=${*: -1}")
   id=$(run_buildah build --quiet --isolation chroot --pull-never --format oci --timestamp "$timestamp" \

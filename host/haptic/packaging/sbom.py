@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S python3 -B
 """Prints the CycloneDX SBOM of one architecture's binary and images.
 
 A scanner cannot find these components: the images have no package database, and the binary embeds the plugins.
@@ -14,24 +14,16 @@ import sys
 from pathlib import Path
 from urllib.parse import quote
 
-ROOT = Path(__file__).resolve().parents[3]
+from linked_crates import ROOT, linked_crates
+
 Component = dict[str, object]
 
 
-def crates(workspace: Path, target: str, selection: list[str]) -> list[Component]:
-    """Returns the third-party crates that are linked for a target, without build tools and test dependencies."""
-    command = [os.environ.get("CARGO", "cargo"), "tree", "--quiet", "--locked", "--edges=normal,no-proc-macro"]
-    command += ["--prefix=none", "--format={p}|{l}|", f"--target={target}", *selection]
-    found: list[Component] = []
-    for line in filter(None, subprocess.check_output(command, cwd=workspace, text=True).splitlines()):
-        package, licence, _ = line.split("|")
-        name, version, *path = package.split(" ")
-        if not path:
-            component = library("cargo", name, version.removeprefix("v"))
-            # Old manifests separate alternatives with a slash, which SPDX does not allow.
-            expression = " OR ".join(part.strip() for part in licence.split("/"))
-            found.append(component | {"licenses": [{"expression": expression}] if licence else []})
-    return found
+def crates(architecture: str) -> list[Component]:
+    return [
+        library("cargo", crate.name, crate.version) | {"licenses": [{"expression": crate.licence}] if crate.licence else []}
+        for crate in linked_crates(architecture)
+    ]
 
 
 def debian_packages(haproxies: Path) -> list[Component]:
@@ -62,13 +54,9 @@ def library(kind: str, name: str, version: str, qualifiers: str = "") -> Compone
 
 def main() -> None:
     version, architecture, haproxies = sys.argv[1:]
-    target = f"{architecture}-unknown-linux-gnu"
     rust = subprocess.check_output(["rustc", "--version"], cwd=ROOT, text=True).split(" ")[1]
     components = [
-        *crates(ROOT, target, ["--package=haptic"]),
-        *crates(ROOT, target, ["--package=request-module", "--features=module"]),
-        # The default members exclude the test guests.
-        *crates(ROOT / "plugins", "wasm32-wasip2", []),
+        *crates(architecture),
         library("generic", "rust-std", rust),
         *debian_packages(Path(haproxies)),
         *public_cas(),

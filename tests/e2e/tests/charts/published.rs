@@ -246,5 +246,30 @@ fn pull(layout: &Path, name: &str, haproxies: &[String]) -> Result<Value> {
         &source,
         &target,
     ]))?;
+    check_licences(layout, &target)?;
     Ok(json!({ "layout": layout, "reference": reference }))
+}
+
+fn check_licences(layout: &Path, image: &str) -> Result<()> {
+    let details: Value = serde_json::from_str(&run(Command::new("skopeo").args(["inspect", image]))?)?;
+    let mut files = Vec::new();
+    for layer in details["Layers"].as_array().into_iter().flatten() {
+        let digest = layer.as_str().context("a layer has no digest")?;
+        let blob = layout.join("blobs").join(digest.replace(':', "/"));
+        files.extend(
+            run(Command::new("tar").arg("-tf").arg(blob))?
+                .lines()
+                .map(str::to_owned),
+        );
+    }
+
+    for file in [
+        "usr/share/common-licenses/GPL-2",
+        "usr/share/doc/haproxy/copyright",
+        "usr/share/doc/haptic/THIRD-PARTY-LICENSES",
+        "usr/share/doc/libgcc-s1/copyright",
+    ] {
+        ensure!(files.iter().any(|name| name == file), "{image} lacks {file}");
+    }
+    Ok(())
 }

@@ -102,6 +102,11 @@ async fn the_archive_is_reproducible_and_works_for_a_new_user() -> Result<()> {
             .current_dir(&first),
     )?;
     check_files(&first.join(&name))?;
+    let licences = fs::read_to_string(first.join(&name).join("share/doc/haptic/THIRD-PARTY-LICENSES"))?;
+    assert!(
+        licences.contains("\nwasmtime "),
+        "the archive lacks the crates' licences"
+    );
     take_first_steps(&first.join(name).join("bin/haptic")).await
 }
 
@@ -230,5 +235,25 @@ fn the_sbom_has_the_crates_of_the_binary_the_plugins_and_the_request_engine() ->
     let count = |name: &str| components.iter().filter(|component| component["name"] == name).count();
     assert_eq!(["wasmtime", "serde_json_path", "mlua", "haproxy"].map(count), [1; 4]);
     assert_eq!(count("proptest"), 0, "only tests use this crate");
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test"]
+fn the_licences_have_the_notices_of_the_crates_and_of_the_libraries_that_they_bundle() -> Result<()> {
+    let mut script = Command::new(repository().join("host/haptic/packaging/licences.py"));
+    let licences = succeed(script.arg(std::env::consts::ARCH))?;
+    for expected in [
+        "\nserde_json_path ",
+        "\nmlua ",
+        ", jemalloc/COPYING\n",
+        ", aws-lc/LICENSE\n",
+        "Tokio Contributors",
+        "Mozilla Public License Version 2.0",
+    ] {
+        assert!(licences.contains(expected), "the licences lack {expected:?}");
+    }
+    assert!(!licences.contains("\nproptest "), "only tests use this crate");
+    assert!(!licences.contains(&*repository().to_string_lossy()));
     Ok(())
 }
