@@ -20,9 +20,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"haptic.rs/cluster/control"
 	"haptic.rs/cluster/image"
 	"haptic.rs/cluster/network"
+	"haptic.rs/cluster/node"
 	"haptic.rs/cluster/runtime"
 	"haptic.rs/cluster/supervisor"
 )
@@ -121,7 +121,7 @@ func (f upFlags) config() (supervisor.Config, error) {
 		Assets: os.Getenv("KUBEBUILDER_ASSETS"), LoadBalancers: f.loadBalancers, IPv6: f.ipv6,
 		KubeletDefaults: f.kubeletDefaults, NetworkPolicies: f.networkPolicies,
 	}
-	if socket := control.Socket(dir); len(socket) > maxSocketPath {
+	if socket := node.LongestSocket(dir, f.nodes); len(socket) > maxSocketPath {
 		return cfg, fmt.Errorf("socket path %s exceeds the limit of %d characters: choose a shorter --dir", socket, maxSocketPath)
 	}
 	if f.images != "" {

@@ -31,6 +31,11 @@ type Config struct {
 // Name returns the name of the node with this zero-based number.
 func Name(number int) string { return fmt.Sprintf("node-%d", number+1) }
 
+// LongestSocket returns the longest socket path of a cluster's nodes. The kubelet binds it, and then renames it.
+func LongestSocket(dir string, nodes int) string {
+	return Config{Dir: dir, Number: nodes - 1}.path("kubelet/pod-resources/4294967295")
+}
+
 // Add creates the namespaces and files of a node, and adds its components to the control plane.
 func Add(plane *control.Plane, pki *control.PKI, cfg Config) error {
 	if err := cfg.writeFiles(pki); err != nil {
