@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -74,7 +75,10 @@ func (n *namespace) auditDecision(account, verb, resource string) (decision stri
 }
 
 func TestClusterRecoversFromAPIServerOutage(t *testing.T) {
-	n := newSerialNamespace(t)
+	// Unlike the other clients, a kubelet is not restarted. It waits up to a minute before it finds that its watch has
+	// expired, and as long again before it lists its pods.
+	const kubeletBackoff = 2 * time.Minute
+	n := newCluster(t).createNamespace(t)
 	n.apply(web)
 	n.awaitServingPods(2)
 	t.Cleanup(func() { n.control("start", "apiserver") })
@@ -96,13 +100,20 @@ func TestClusterRecoversFromAPIServerOutage(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		startedAt := time.Now()
 		n.control("start", "apiserver")
-		n.eventually(5*time.Second, func() string {
+		n.kubectl("scale", "deployment", "web", "--replicas=3")
+		n.eventually(10*time.Second, func() string {
+			if nodes := strings.Fields(n.field("pods", "{.items[*].spec.nodeName}")); len(nodes) < 3 {
+				return "the new pod is not scheduled"
+			}
+			return ""
+		})
+		n.eventually(kubeletBackoff, func() string {
 			if n.field("pod/"+name, restarts) == before {
 				return "the restart is not in the pod's status"
 			}
 			return ""
 		})
-		n.kubectl("scale", "deployment", "web", "--replicas=3")
+		n.awaitField(kubeletBackoff, "deployment/web", "{.status.readyReplicas}", "3")
 		n.awaitServingPods(3)
 		t.Logf("after %s: three pods were serving %s after the restart", signal, time.Since(startedAt).Round(10*time.Millisecond))
 		n.kubectl("scale", "deployment", "web", "--replicas=2")
@@ -110,11 +121,16 @@ func TestClusterRecoversFromAPIServerOutage(t *testing.T) {
 	}
 }
 
-func TestSecondClusterRunsConcurrentlyAndDiesWithItsProcess(t *testing.T) {
-	other, err := start(running.program, filepath.Join(t.TempDir(), "other"))
-	if err != nil {
-		t.Fatal(err)
+func TestDirectoryThatIsTooLongForTheKubeletIsRejected(t *testing.T) {
+	dir := "/tmp/" + strings.Repeat("d", 70)
+	output, err := exec.Command(running.program, "up", "--dir", dir).CombinedOutput()
+	if err == nil || !bytes.Contains(output, []byte("choose a shorter --dir")) {
+		t.Errorf("got %v: %s", err, output)
 	}
+}
+
+func TestSecondClusterRunsConcurrentlyAndDiesWithItsProcess(t *testing.T) {
+	other := newCluster(t)
 	n := &namespace{T: t, cluster: other, name: "default"}
 	n.kubectl("run", "demo", "--image=demo")
 	n.awaitField(10*time.Second, "pod/demo", "{.status.phase}", "Running")

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,6 +18,9 @@ import (
 
 // running is the cluster that most tests share.
 var running *cluster
+
+// logLinePrefix matches the time, stream and tag that containerd writes before each line of a container's log.
+var logLinePrefix = regexp.MustCompile(`(?m)^\S+ std(out|err) [FP] `)
 
 // cluster is a cluster started by the tests.
 type cluster struct {
@@ -96,7 +100,7 @@ func (c *cluster) stop() {
 	_ = c.command.Wait()
 }
 
-// namespace is a namespace in the shared cluster that belongs to one test.
+// namespace is a namespace that belongs to one test.
 type namespace struct {
 	*testing.T
 	*cluster
@@ -107,13 +111,28 @@ type namespace struct {
 func newNamespace(t *testing.T) *namespace {
 	t.Helper()
 	t.Parallel()
-	return newSerialNamespace(t)
+	return running.createNamespace(t)
 }
 
-// newSerialNamespace is like newNamespace, for a test that disrupts the shared cluster and therefore runs alone.
-func newSerialNamespace(t *testing.T) *namespace {
+// newCluster starts a cluster for a test that would disrupt the shared one.
+func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	n := &namespace{T: t, cluster: running, name: strings.ToLower(strings.TrimPrefix(t.Name(), "Test"))}
+	// The path of t.TempDir is too long for the kubelet's socket.
+	dir, err := os.MkdirTemp(filepath.Dir(running.dir), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := start(running.program, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.stop)
+	return c
+}
+
+func (c *cluster) createNamespace(t *testing.T) *namespace {
+	t.Helper()
+	n := &namespace{T: t, cluster: c, name: strings.ToLower(strings.TrimPrefix(t.Name(), "Test"))}
 	if len(n.name) > 40 {
 		n.name = n.name[:40]
 	}
@@ -197,7 +216,7 @@ func (n *namespace) awaitLog(within time.Duration, pod, container, want string) 
 // log returns the contents of the container's log file.
 func (n *namespace) log(pod, container string) string {
 	content, _ := os.ReadFile(filepath.Join(n.dir, "pods", n.name+"_"+pod, container+".log"))
-	return string(content)
+	return logLinePrefix.ReplaceAllString(string(content), "")
 }
 
 // pid returns the host PID of a container. It fails the test if the container is not running, because a signal to PID 0
