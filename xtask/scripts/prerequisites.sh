@@ -2,10 +2,10 @@
 # Checks the system packages that a make target needs. As root on Debian or Ubuntu it installs the missing ones. It then
 # lists everything that is still missing and fails, so that no build starts in vain.
 #
-# usage: prerequisites.sh build|lint|cross|images|bench|site|GROUP      GROUP is in tests/tools/programs.txt, such as `test-proxy`
+# usage: prerequisites.sh build|lint|cross|package|images|bench|site|GROUP      GROUP is in tests/tools/programs.txt, such as `test-proxy`
 set -euo pipefail
 
-level=${1:?usage: prerequisites.sh build|lint|cross|images|bench|site|GROUP}
+level=${1:?usage: prerequisites.sh build|lint|cross|package|images|bench|site|GROUP}
 root=$(dirname "$0")/../..
 PATH=$PATH:/usr/sbin:/sbin:/usr/local/go/bin
 
@@ -52,6 +52,9 @@ find_missing_packages() {
         need x86_64-linux-gnu-gcc gcc-x86-64-linux-gnu libc6-dev-amd64-cross
         need qemu-x86_64 qemu-user
       fi
+      ;;
+    package)
+      need python3 python3
       ;;
     images)
       need buildah buildah
@@ -102,7 +105,7 @@ install_available_packages() {
 }
 
 case $level in
-  build | lint | cross | images | bench | site) declared= ;;
+  build | lint | cross | package | images | bench | site) declared= ;;
   *) declared=$("$root/tests/tools/programs.sh" packages "$level") ;;
 esac
 find_missing_packages

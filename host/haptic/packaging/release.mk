@@ -45,7 +45,7 @@ dist-plugins: toolchain announce-dist
 	@$(DIST_VARIABLES) plugins/build-all.sh $(DIST_PLUGINS) --profile dist $(CROSS_TARGET:%=--target %)
 
 .PHONY: package
-package: $(PACKAGED_BUILD) ## Build the release archive and its checksum in OUT
+package: package-prerequisites $(PACKAGED_BUILD) ## Build the release archive and its checksum in OUT
 	host/haptic/packaging/archive.sh $(PACKAGED) $(OUT)
 
 .PHONY: install
