@@ -263,7 +263,7 @@ fn tls_hosts_get_their_certificates_after_the_default_one() {
     assert!(findings(&rendered)[0].contains("Secret shop/gone does not exist"));
 }
 
-/// Renders a wildcard certificate that has 100 further hosts, above older hosts of another namespace with a client CA.
+/// Renders a wildcard certificate that has 100 further wildcards, above older hosts of another namespace with a client CA.
 fn render_wildcard_above(older_hosts: &[String]) -> Rendered {
     let pair = rcgen::generate_simple_self_signed(["*.example.test".to_owned()]).unwrap();
     let secret = |namespace: &str| {
@@ -283,7 +283,7 @@ fn render_wildcard_above(older_hosts: &[String]) -> Rendered {
         json!({ "metadata": metadata, "spec": spec })
     };
     let mut hosts = vec!["*.example.test".to_owned()];
-    hosts.extend((0..100).map(|index| format!("host-{index}.test")));
+    hosts.extend((0..100).map(|index| format!("*.host-{index}.test")));
     let client_ca = json!({ "haptic.rs/client-ca-secret": "tls" });
     let ingresses = json!([
         tls_ingress("shop", 2020, older_hosts, client_ca),
@@ -308,14 +308,14 @@ fn wildcard_that_cannot_exclude_every_host_with_a_client_ca_gets_a_warning() {
 }
 
 #[test]
-fn wildcard_among_many_hosts_excludes_an_older_host_with_a_client_ca() {
-    let rendered = render_wildcard_above(&["admin.example.test".to_owned()]);
+fn wildcard_among_many_excludes_every_older_host_with_a_client_ca() {
+    let hosts: Vec<_> = (0..100).map(|index| format!("admin-{index}.example.test")).collect();
+    let rendered = render_wildcard_above(&hosts);
     let list = text(&rendered, "ssl/https.crtlist");
-    let entry = list.lines().find(|line| line.contains(" *.example.test"));
-    assert!(
-        entry.is_some_and(|line| line.contains(" !admin.example.test")),
-        "{list}"
-    );
+    let entry = list.lines().find(|line| line.contains(" *.example.test")).unwrap();
+    for host in hosts {
+        assert!(entry.contains(&format!(" !{host}")), "{host} in {entry}");
+    }
 }
 
 #[test]

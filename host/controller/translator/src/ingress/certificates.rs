@@ -24,7 +24,7 @@ use crate::{
 /// The hosts with a client CA, by the wildcard directly above them.
 pub(crate) const CA_HOSTS: Collection<(String,), CaHost> = Collection::new("ingress-ca-hosts");
 
-/// The number of names that one entry excludes. Its wildcards get equal shares, rounded up.
+/// The number of names that one entry can exclude.
 const MAX_EXCLUSIONS: usize = 100;
 
 /// The hosts of an Ingress that its certificates may serve besides their own.
@@ -101,7 +101,7 @@ pub(crate) fn entries(
     split_by_client_ca(translation, ingress.metadata, names)
 }
 
-/// Returns one entry for each name with a client CA, and one for all others.
+/// Returns one entry for each name with a client CA or with exclusions, and one for all others.
 fn split_by_client_ca(
     translation: &mut Translation,
     metadata: &Metadata,
@@ -111,20 +111,18 @@ fn split_by_client_ca(
     let mut entries = Vec::new();
     let mut plain = Vec::new();
     for name in distinct(names) {
-        match hosts.facts(translation, &name)?.client_ca().map(str::to_owned) {
-            None => plain.push(name),
-            ca => entries.push(CrtListEntry {
-                sni: with_exclusions(translation, metadata, vec![name])?,
-                ca,
-            }),
+        let ca = hosts.facts(translation, &name)?.client_ca().map(str::to_owned);
+        let exclusions = exclusions(translation, metadata, &name)?;
+        if ca.is_none() && exclusions.is_empty() {
+            plain.push(name);
+        } else {
+            let sni = std::iter::once(name).chain(exclusions).collect();
+            entries.push(CrtListEntry { sni, ca });
         }
     }
 
     if !plain.is_empty() || entries.is_empty() {
-        entries.push(CrtListEntry {
-            sni: with_exclusions(translation, metadata, plain)?,
-            ca: None,
-        });
+        entries.push(CrtListEntry { sni: plain, ca: None });
     }
     Ok(entries)
 }
@@ -251,27 +249,27 @@ fn secret_to_borrow(translation: &mut Translation, namespace: &str, host: &str) 
     Ok(exists.then(|| key.map(str::to_owned)))
 }
 
-/// Excludes the older hosts of other namespaces that have a client CA. HAProxy prefers a wildcard's ECDSA certificate
-/// to a host's own RSA one, and with it the wildcard's CA.
-fn with_exclusions(translation: &mut Translation, metadata: &Metadata, names: Vec<String>) -> Result<Vec<String>> {
-    let mut filters = names.clone();
-    let wildcards: Vec<_> = names.iter().filter(|name| name.starts_with("*.")).collect();
-    for &wildcard in &wildcards {
-        let others = CA_HOSTS.all(translation, (wildcard,))?;
-        let mut older = others
-            .iter()
-            .filter(|other| other.namespace != metadata.namespace && *other.created < *metadata.created());
-        let share = MAX_EXCLUSIONS.div_ceil(wildcards.len());
-        filters.extend(older.by_ref().take(share).map(|other| format!("!{}", other.host)));
+/// Returns the filters that exclude the older hosts of other namespaces with a client CA from a wildcard. HAProxy prefers
+/// a wildcard's ECDSA certificate to a host's own RSA one, and with it the wildcard's CA.
+fn exclusions(translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<Vec<String>> {
+    if !name.starts_with("*.") {
+        return Ok(Vec::new());
+    }
 
-        if older.next().is_some() {
-            let message = format!(
-                "{wildcard} covers more than {share} hosts of other namespaces with a client CA; \
-                 an ECDSA certificate keeps the further ones from requesting client certificates"
-            );
-            let hint = "list the hosts in spec.tls instead of the wildcard, or use an RSA certificate";
-            translation.warn(&Finding::warning(Reason::LimitExceeded, message, hint));
-        }
+    let others = CA_HOSTS.all(translation, (name,))?;
+    let mut older = others
+        .iter()
+        .filter(|other| other.namespace != metadata.namespace && *other.created < *metadata.created())
+        .map(|other| format!("!{}", other.host));
+    let filters = older.by_ref().take(MAX_EXCLUSIONS).collect();
+
+    if older.next().is_some() {
+        let message = format!(
+            "{name} covers more than {MAX_EXCLUSIONS} hosts of other namespaces with a client CA; \
+             an ECDSA certificate keeps the further ones from requesting client certificates"
+        );
+        let hint = "list the hosts in spec.tls instead of the wildcard";
+        translation.warn(&Finding::warning(Reason::LimitExceeded, message, hint));
     }
     Ok(filters)
 }
