@@ -259,8 +259,18 @@ impl Coordinator {
     }
 
     fn update_version(&mut self, pods: &[Pod]) {
-        if let Some(lowest) = pods.iter().filter_map(|pod| pod.haproxy).min() {
-            self.haproxy = lowest;
+        let Some(lowest) = pods.iter().filter_map(|pod| pod.haproxy).min() else {
+            return;
+        };
+        let is_outdated = self.seq > 0 && lowest != self.haproxy;
+        self.haproxy = lowest;
+
+        // An older HAProxy may not load the last output, and a newer one could do more with the next.
+        if is_outdated {
+            self.bus.publish(Event::ReconciliationTriggered {
+                correlation: self.bus.correlate(),
+                trigger: Trigger::new(Cause::HaproxyVersion(lowest), Instant::now()),
+            });
         }
     }
 

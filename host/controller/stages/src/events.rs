@@ -184,6 +184,8 @@ pub enum Cause {
     BindRetry,
     /// The end of an exception, or of the reservation of a host.
     Expiry,
+    /// The lowest HAProxy version of the fleet has changed to this one.
+    HaproxyVersion(MinorVersion),
     Config {
         name: Arc<str>,
     },
@@ -443,6 +445,7 @@ impl fmt::Display for Cause {
             Self::BindRetry => f.write_str("retry of busy ports"),
             Self::Drift => f.write_str("drift prevention"),
             Self::Expiry => f.write_str("end of an exception or a reservation"),
+            Self::HaproxyVersion(version) => write!(f, "the oldest HAProxy is now {version}"),
             Self::Config { name } => write!(f, "configuration {name}"),
             Self::Deferred { namespace } => write!(f, "deferral of namespace {namespace}"),
             Self::Prepared { namespace } => write!(f, "deferred changes of namespace {namespace}"),

@@ -41,10 +41,10 @@ async fn doctor_names_each_broken_part() -> Result<()> {
     let namespace = release.env.system();
     wait_for_failure(env, &["has no HAProxyTemplateConfig"]).await;
 
-    release.deploy(
-        &chart("haptic"),
-        &json!({ "controller": { "replicas": 1 }, "haproxy": { "replicas": 1 } }),
-    )?;
+    // No other test makes a first installation with the older HAProxy.
+    let haproxy = json!({ "replicas": 1, "version": "3.2", "image": { "tag": "3.2" } });
+    let values = json!({ "controller": { "replicas": 1 }, "haproxy": haproxy });
+    release.deploy(&chart("haptic"), &values)?;
     let report = eventually("every check to pass", async || {
         doctor(env)
             .ok()

@@ -238,10 +238,7 @@ impl Discovery {
 
         // The controller can load a new CA after its last probe of a pod that still has the old one.
         let has_failed = reports.iter().any(|report| report.outcome == PodOutcome::Failed);
-        let may_await_certificate = has_failed && self.registry.expects_certificate();
-
-        // The first apply starts HAProxy, after which its version is available.
-        if may_await_certificate || self.registry.lacks_version() {
+        if has_failed && self.registry.expects_certificate() {
             self.registry.probe_all();
         }
     }

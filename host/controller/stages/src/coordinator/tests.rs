@@ -19,9 +19,9 @@ use crate::{
     bus::{EventBus, Subscription},
     coordinator::Coordinator,
     events::{Cause, Correlation, Event, EventKind, Render, Trigger},
-    pod::{PodOutcome, PodReport},
+    pod::{Pod, PodOutcome, PodReport},
     telemetry::commentator::describe_result,
-    testing::{change, next, pod_report, trigger},
+    testing::{change, next, pod, pod_report, trigger},
 };
 
 const COUNT: &str = "# {{ resources.services.list() | length }} services\nglobal\n";
@@ -49,6 +49,43 @@ async fn defers_trigger_until_leader() {
         panic!()
     };
     assert_eq!((render.seq, render.correlation), (1, Correlation(1)));
+}
+
+#[tokio::test]
+async fn renders_again_when_the_lowest_version_changes() {
+    let (bus, mut events, _) = fixture("# {{ haproxy.at_least(3, 4) }}\nglobal\n");
+    let discover = |minors: &[_]| {
+        let pods = minors.iter().map(|&minor| Pod {
+            haproxy: Some(MinorVersion::new(3, minor)),
+            ..pod("a")
+        });
+        bus.publish(Event::HAProxyPodsDiscovered {
+            correlation: Correlation(1),
+            pods: pods.collect(),
+        });
+    };
+    let mut next_render = async || loop {
+        if let Event::TemplateRendered { render, .. } = next(&mut events).await {
+            break render;
+        }
+    };
+
+    discover(&[4]);
+    bus.publish(Event::BecameLeader {
+        correlation: Correlation(1),
+        epoch: 1,
+    });
+    bus.publish(triggered(2, trigger()));
+    let first = next_render().await;
+
+    discover(&[4, 4]);
+    discover(&[4, 2]);
+    let older = next_render().await;
+    assert_eq!(older.trigger.to_string(), "the oldest HAProxy is now 3.2");
+    assert_ne!(older.plan(), first.plan());
+
+    discover(&[4]);
+    assert_eq!(next_render().await.plan(), first.plan());
 }
 
 #[tokio::test]

@@ -49,16 +49,11 @@ pub(super) struct ProbeResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct AgentInfo {
     pub(super) leader_epoch: u64,
-    /// `None` while HAProxy is not running. The first apply starts it.
-    pub(super) haproxy: Option<HaproxyVersion>,
+    /// The version to render for. The first render needs it, so it does not wait for HAProxy to run.
+    pub(super) haproxy: Option<MinorVersion>,
+    /// The full version, such as `3.2.26-1`, while HAProxy runs. The first apply starts it.
+    pub(super) running: Option<String>,
     pub(super) rejection: Option<Rejection>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HaproxyVersion {
-    pub(super) minor: MinorVersion,
-    /// The full version, such as `3.2.26-1`.
-    pub(super) full: String,
 }
 
 #[derive(Clone, Debug, Error)]
@@ -115,10 +110,8 @@ impl AgentProbe {
         Ok(AgentInfo {
             rejection: Rejection::from_state(&state, self.min_haproxy),
             leader_epoch: state.token.leader_epoch,
-            haproxy: state.haproxy.map(|haproxy| HaproxyVersion {
-                minor: haproxy.minor,
-                full: haproxy.version,
-            }),
+            haproxy: state.haproxy_minor(),
+            running: state.haproxy.map(|haproxy| haproxy.version),
         })
     }
 }
@@ -151,6 +144,6 @@ impl ProbeError {
 
 impl AgentInfo {
     pub(super) fn is_complete(&self) -> bool {
-        self.haproxy.is_some()
+        self.running.is_some()
     }
 }

@@ -243,13 +243,6 @@ impl PodRegistry {
         self.seen_epoch
     }
 
-    /// Returns whether an admitted pod's HAProxy version is still unknown.
-    pub(super) fn lacks_version(&self) -> bool {
-        self.pods
-            .values()
-            .any(|entry| matches!(entry.state, PodState::Admitted { haproxy: None }))
-    }
-
     /// Returns whether a pod's certificate may be about to change.
     pub(super) fn expects_certificate(&self) -> bool {
         self.pods.values().any(|entry| entry.certificate_deadline().is_some())
@@ -406,16 +399,13 @@ impl PodEntry {
                 let before = match &self.state {
                     PodState::Admitted { haproxy } => *haproxy,
                     _ => {
-                        let haproxy = info
-                            .haproxy
-                            .as_ref()
-                            .map_or("not running yet", |version| version.full.as_str());
+                        let haproxy = info.running.as_deref().unwrap_or("not running yet");
                         tracing::info!(pod = %name, agent = %self.candidate.identity.agent, haproxy, "pod joined the fleet");
                         None
                     }
                 };
                 // Keep the known version while HAProxy is down, because it restarts from the same image.
-                let haproxy = info.haproxy.as_ref().map(|version| version.minor).or(before);
+                let haproxy = info.haproxy.or(before);
                 self.state = PodState::Admitted { haproxy };
                 None
             }

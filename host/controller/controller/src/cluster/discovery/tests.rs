@@ -9,7 +9,7 @@ use haptic_stages::{
     agent::{Agent, StateQuery},
     events::Correlation,
     pod::Endpoint,
-    testing::{FakeAgent, ResponseMode, next, render},
+    testing::{FakeAgent, ResponseMode, next},
 };
 use haptic_status::fleet::RejectionKind;
 use haptic_store::{RawChange, RawKey, RawObject};
@@ -515,27 +515,16 @@ async fn every_drift_check_probes_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn admits_pod_without_haproxy_and_reads_its_version_after_the_first_deployment() {
+async fn a_pod_joins_with_its_version_before_haproxy_runs() {
     let mut world = World::start().await;
-    world.agent(1).modify_state(|state| state.haproxy = None);
-    world.list(&[pod("a", 1)]).await;
-    assert_eq!(world.discovered().await, [unknown("a")]);
-    assert!(*world.fleet.synced().borrow(), "the agent responded");
-    world
-        .agent(1)
-        .modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 0))));
-    let before = Instant::now();
-    let render = render(1, "global\n");
-    world.bus.publish(Event::DeploymentCompleted {
-        correlation: Correlation(1),
-        render,
-        reports: [].into(),
+    world.agent(1).modify_state(|state| {
+        state.haproxy = None;
+        state.haproxy_binary = Some(MinorVersion::new(3, 2));
     });
-    assert_eq!(
-        world.discovered().await,
-        [("a".to_owned(), Some(MinorVersion::new(3, 0)))]
-    );
-    assert_eq!(before.elapsed(), Duration::ZERO, "the probe skipped the backoff");
+
+    world.list(&[pod("a", 1)]).await;
+    assert_eq!(world.discovered().await, [known("a")]);
+    assert!(*world.fleet.synced().borrow(), "the agent responded");
 }
 
 #[tokio::test(start_paused = true)]
