@@ -126,7 +126,14 @@ fn object_name(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
-/// Returns whether a running pod has a certificate so new that the kubelet may not have delivered it.
+fn is_ready(pod: &Value) -> bool {
+    let conditions = items(&pod["status"]["conditions"]);
+    conditions
+        .iter()
+        .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+}
+
+/// Returns whether a running pod has a certificate so new that the kubelet may not have delivered it. A ready pod has it.
 fn awaits_certificate(pod: &Value) -> bool {
     let issued = text(&pod["metadata"]["annotations"][ISSUED_ANNOTATION]);
     let is_recent = remaining_delivery_time(issued, WallClock::system().timestamp()).is_some();
@@ -134,7 +141,7 @@ fn awaits_certificate(pod: &Value) -> bool {
     let containers = items(&pod["status"]["containerStatuses"]);
     let is_running = |container: &Value| container["state"]["running"].is_object();
 
-    is_recent && !containers.is_empty() && containers.iter().all(is_running)
+    is_recent && !is_ready(pod) && !containers.is_empty() && containers.iter().all(is_running)
 }
 
 /// Returns whether a pod has all these labels. An empty selector selects nothing.

@@ -3,7 +3,7 @@
 use haptic_util::json::{items, text};
 use serde_json::Value;
 
-use super::{Installation, RUN_AGAIN, awaits_certificate, object_name};
+use super::{Installation, RUN_AGAIN, awaits_certificate, is_ready, object_name};
 use crate::doctor::Report;
 
 pub(super) fn check(installation: &Installation<'_>, report: &mut Report) {
@@ -46,10 +46,7 @@ fn check_pod(pod: &Value, namespace: &str, report: &mut Report) {
     let name = object_name(pod);
     let conditions = items(&pod["status"]["conditions"]);
     let containers = items(&pod["status"]["containerStatuses"]);
-    if !conditions
-        .iter()
-        .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
-    {
+    if !is_ready(pod) {
         if awaits_certificate(pod) {
             let message = format!("{namespace}/{name} is not ready yet, and its certificate has only just been issued");
             return report.warn("pods", message, RUN_AGAIN);
