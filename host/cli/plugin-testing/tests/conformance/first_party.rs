@@ -2,6 +2,7 @@
 
 use std::{fs, time::Duration};
 
+use haptic_plugin_metadata::{Metadata, call_limits};
 use haptic_plugin_testing::{Project, Status, run, text};
 
 use crate::built::{plugin, quick, root};
@@ -38,4 +39,14 @@ fn every_first_party_plugin_passes() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+#[ignore = "make test"]
+fn plugins_that_outgrow_the_default_timeout_state_their_own() {
+    for (name, seconds) in [("maps", 10), ("password", 4), ("policy", 10), ("route-rules", 10)] {
+        let metadata = Metadata::read(&fs::read(plugin(name)).unwrap()).unwrap();
+        let limits = call_limits(metadata.manifest.limits);
+        assert_eq!(limits.timeout, Duration::from_secs(seconds), "{name}");
+    }
 }
