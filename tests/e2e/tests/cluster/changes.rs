@@ -195,7 +195,7 @@ fn merge(into: &mut Value, from: Value) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "make test-cluster"]
+#[ignore = "make test-cluster, alone"]
 async fn continuous_edits_take_effect() -> Result<()> {
     let stack = Stack::start("edits", &haptic_e2e::cluster::stack::one_controller).await?;
 

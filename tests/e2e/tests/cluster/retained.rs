@@ -217,8 +217,9 @@ async fn all_pods_run(stack: &Stack, count: usize, plan: &Value) -> Result<()> {
     Ok(())
 }
 
+/// Waits as long as for a ready pod, because the controller that sends the Event may have to start first.
 async fn event(stack: &Stack, text: &str) {
-    eventually(&format!("an Event with `{text}`"), async || {
+    within(Duration::from_mins(2), &format!("an Event with `{text}`"), async || {
         let events = stack.env.events("HAProxyTemplateConfig", "shop").await.ok()?;
         events.into_iter().find(|event| event.contains(text))
     })
