@@ -1,3 +1,4 @@
 name: error-file
 language: rust
 description: Validates error pages
+limits: {timeout: 10s}

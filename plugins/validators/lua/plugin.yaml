@@ -1,3 +1,4 @@
 name: lua
 language: rust
 description: Validates Lua scripts
+limits: {timeout: 10s}

@@ -1,3 +1,4 @@
 name: spoe
 language: rust
 description: Validates SPOE configurations
+limits: {timeout: 10s}

@@ -41,12 +41,18 @@ fn every_first_party_plugin_passes() {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
+/// The default timeout is too short for a large input or a busy node, and a validator that is stopped blocks the render.
 #[test]
 #[ignore = "make test"]
-fn plugins_that_outgrow_the_default_timeout_state_their_own() {
-    for (name, seconds) in [("maps", 10), ("password", 4), ("policy", 10), ("route-rules", 10)] {
+fn validators_and_costly_filters_state_a_timeout() {
+    let timeout = |name: &str| {
         let metadata = Metadata::read(&fs::read(plugin(name)).unwrap()).unwrap();
-        let limits = call_limits(metadata.manifest.limits);
-        assert_eq!(limits.timeout, Duration::from_secs(seconds), "{name}");
+        call_limits(metadata.manifest.limits).timeout
+    };
+
+    for entry in fs::read_dir(root().join("plugins/validators")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        assert_eq!(timeout(&name), Duration::from_secs(10), "{name}");
     }
+    assert_eq!(timeout("password"), Duration::from_secs(4));
 }
