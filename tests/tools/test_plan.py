@@ -89,6 +89,9 @@ class Suite:
     @property
     def threads(self) -> int:
         """Returns two for each core if the tests spend part of their time waiting for other processes."""
+        if self.alone and self.layer == "test-cluster":
+            # One test in a cluster can keep all cores busy.
+            return 1
         return CORES if self.layer in (UNIT, "test-tools") else 2 * CORES
 
     @property

@@ -591,7 +591,7 @@ async fn disturb(stack: &Stack, webhook: &Webhook<'_>, writes: &AtomicUsize) -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "make test-cluster"]
+#[ignore = "make test-cluster, alone"]
 async fn fifty_concurrent_writes_each_get_the_correct_decision() -> Result<()> {
     const WRITES: usize = 50;
     let stack = start("admission-fifty").await?;
