@@ -24,7 +24,7 @@ pub(crate) struct MigrationInput {
     pub(crate) custom: CustomResources,
     /// The configuration of haptic, if it serves the Ingresses already.
     pub(crate) configuration: ConfigObjects,
-    /// The Namespaces, whose labels decide which routes a listener admits.
+    /// The Namespaces, whose labels decide which routes a listener admits, and whose access keys close routes.
     pub(crate) namespaces: Vec<Arc<RawObject>>,
     /// Whether the objects come from files, which may lack any of those in the cluster.
     pub(crate) is_dump: bool,

@@ -136,7 +136,7 @@ impl Migration<'_> {
         };
 
         let ingresses = self.selection.ingresses.iter().map(|ingress| &ingress.object);
-        let objects: Vec<_> = ingresses.chain(&self.input.namespaces).cloned().collect();
+        let objects: Vec<_> = ingresses.cloned().collect();
         let Some(values) = preview.exceptions(&settings.context(), existing, &objects)? else {
             return Ok(None);
         };

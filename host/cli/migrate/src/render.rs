@@ -115,25 +115,14 @@ impl PreviewRenderer {
         configuration: ConfigObjects,
         loader: PluginLoader,
     ) -> anyhow::Result<Self> {
-        // The selection decides what is served, so every class is haptic's and there is always a default one.
-        let classes = selection
-            .class_names()
-            .into_iter()
-            .chain(["haptic"])
-            .filter_map(|name| {
-                object(&json!({
-                    "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
-                    "metadata": { "name": name, "annotations": { DEFAULT_CLASS_ANNOTATION: "true" } },
-                    "spec": { "controller": INGRESS_CONTROLLER },
-                }))
-            });
         let referenced = ["Service", "Secret", "ConfigMap"]
             .into_iter()
             .flat_map(|kind| input.objects_by_kind(kind))
+            .chain(&input.namespaces)
             .cloned();
         Ok(Self {
             configuration,
-            objects: classes.chain(referenced).collect(),
+            objects: classes(input, selection).chain(referenced).collect(),
             policies: route_policies(input, selection).collect(),
             placeholders: Placeholders::new(input)?,
             loader,
@@ -290,6 +279,24 @@ impl PreviewRenderer {
         configuration.configs = configuration.configs.iter().filter_map(patch).collect();
         configuration
     }
+}
+
+/// Returns the IngressClasses. The selection decides what is served, so every class is haptic's and there is always a
+/// default one. A class of the input keeps its metadata, because an access key there closes its Ingresses.
+fn classes<'a>(input: &'a MigrationInput, selection: &'a IngressSelection) -> impl Iterator<Item = Arc<RawObject>> {
+    let default = json!({ "name": "haptic-preview", "annotations": { DEFAULT_CLASS_ANNOTATION: "true" } });
+    let names = selection.class_names().into_iter().chain(["haptic"]);
+    let mut metadata: BTreeMap<_, _> = names.map(|name| (name, json!({ "name": name }))).collect();
+    for class in input.objects_by_kind("IngressClass") {
+        metadata.insert(&class.name, class.value()["metadata"].take());
+    }
+
+    metadata.into_values().chain([default]).filter_map(|metadata| {
+        object(&json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": metadata,
+            "spec": { "controller": INGRESS_CONTROLLER },
+        }))
+    })
 }
 
 /// Returns the RoutePolicies that the selected Ingresses may have, without the targets that the preview lacks.

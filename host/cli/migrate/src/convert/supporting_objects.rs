@@ -53,11 +53,11 @@ impl SupportingObjects {
             input
                 .namespaces
                 .iter()
-                .map(|namespace| (&*namespace.name, namespace.value()["metadata"]["labels"].take())),
+                .map(|namespace| (&*namespace.name, namespace.value()["metadata"].take())),
         );
-        for (name, mut labels) in namespaces {
-            labels["kubernetes.io/metadata.name"] = json!(name);
-            let metadata = json!({ "name": name, "labels": labels });
+        for (name, mut metadata) in namespaces {
+            metadata["name"] = json!(name);
+            metadata["labels"]["kubernetes.io/metadata.name"] = json!(name);
             manifests.push(json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata }));
         }
         let mut ports = installation.service_ports.clone();

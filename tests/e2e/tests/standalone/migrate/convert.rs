@@ -193,6 +193,34 @@ fn a_closed_ingress_stays_closed_and_names_its_cause() -> Result<()> {
 
 #[test]
 #[ignore = "make test-proxy"]
+fn an_access_key_on_the_class_or_the_namespace_keeps_the_ingress() -> Result<()> {
+    let listed = json!({ "haptic.rs/allow-list": "192.0.2.1" });
+    let class = json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
+        "metadata": { "name": "nginx", "annotations": listed }, "spec": { "controller": "haptic.rs/ingress" },
+    });
+    let namespace =
+        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop", "annotations": listed } });
+
+    // The class closes the Ingress but not its route. The Namespace closes the route, even of an Ingress with a copy of the key.
+    for (enclosing, annotations) in [
+        (&class, &[][..]),
+        (&namespace, &[]),
+        (&namespace, &[("haptic.rs/allow-list", "192.0.2.1")]),
+    ] {
+        let objects = [
+            on_own_host("web", annotations),
+            service("shop", "web"),
+            enclosing.clone(),
+        ];
+        let result = result_for("web", &objects, 1)?;
+        assert!(is_kept(&result), "{enclosing}: {result:#}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
 fn a_plugin_that_cannot_be_loaded_keeps_only_its_ingresses() -> Result<()> {
     let libraries = ["base", "ssl", "ingress", "annotations"].map(|name| json!({ "name": name, "bundled": true }));
     let config = json!({
