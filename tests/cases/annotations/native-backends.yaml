@@ -49,7 +49,7 @@ cases:
     annotations: {affinity-cookie: route, server-max-connections: 1, server-max-queue: 1, queue-timeout: 30s}
     requests:
       - {}
-      - {cookies: true, concurrency: 3, headers: {Mock-Delay: 600}, expect: {distinct: 2}}
+      - {cookies: true, concurrency: 3, headers: {Mock-Delay: 1500}, expect: {distinct: 2}}
 
   - name: retries
     ingresses:
