@@ -44,8 +44,9 @@ use crate::preflight::{
 /// settings that shared hosts and private destinations need, and the exceptions for violated rules. An upgrade
 /// without them is an error.
 ///
-/// To use a dump instead, run `kubectl get ingresses,services,endpointslices,secrets -A -o yaml > DIR/all.yaml` and
-/// pass `--resources DIR`. Before an upgrade, also dump `haproxytemplateconfigs` and `pods`.
+/// To use a dump instead, pass `--resources DIR` with the output of
+/// `kubectl get ingresses,ingressclasses,namespaces,services,endpointslices,secrets -A -o yaml`. Before an upgrade, also
+/// dump `haproxytemplateconfigs` and `pods`.
 ///
 /// Exit codes: 0 = every object would be served, 1 = the configuration would be rejected or an object skipped, 2 = the
 /// command could not run.

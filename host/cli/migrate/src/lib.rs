@@ -53,7 +53,7 @@ use self::{
 /// to the cluster. It also reports the policies and `ExtensionRef` filters of other Gateway API implementations.
 ///
 /// To use a dump instead of a cluster, run `kubectl get
-/// ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and then
+/// ingresses,ingressclasses,namespaces,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and then
 /// `haptic migrate all.yaml`. Only the Ingresses are required. For Gateway API, add the Gateways, routes and policies.
 ///
 /// If the dump has a `values.haptic.yaml` or a configuration with route rules, the values have the exceptions for the
