@@ -208,10 +208,11 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
     Ok(())
 }
 
+// A debug build parses the 1.3 MB of patterns without optimisation. Beside other tests, that can exceed the wait for the start.
 on_haproxy!(large_routes_fit_and_change_without_a_reload:
-    #[ignore = "make test-proxy, long"]
+    #[ignore = "make test-proxy, long, alone"]
     large_routes_fit_and_change_without_a_reload_on_3_2 = "3.2",
-    #[ignore = "make test-proxy"]
+    #[ignore = "make test-proxy, alone"]
     large_routes_fit_and_change_without_a_reload_on_3_4 = "3.4",
 );
 
