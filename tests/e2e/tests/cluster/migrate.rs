@@ -185,7 +185,7 @@ async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
         "{report:#}"
     );
 
-    let kinds = "ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets";
+    let kinds = "ingresses,ingressclasses,namespaces,services,secrets,configmaps,deployments,daemonsets";
     let dump = directory.path().join("dump.yaml");
     fs::write(
         &dump,
