@@ -15,12 +15,15 @@ libraries: [base, ssl, ingress]
 nativeAnnotations: null
 config: {}
 plugins:
+  # The timeouts are those of the modules. They are stated because Helm would keep the 100ms of an object that 0.6.0 has stored.
   error-file:
     enabled: true
+    spec: {limits: {timeout: 10s}}
     validators:
       - files: ["general/*.http"]
   spoe:
     enabled: false
+    spec: {limits: {timeout: 10s}}
     validators:
       - files: ["general/spoe-*.conf"]
         dataFiles: [haproxy.cfg]

@@ -13,7 +13,7 @@ use aws_lc_rs::hmac;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Curl,
-    cluster::{DEPLOYMENT, INGRESS, POD, SECRET, TestEnv, built_images, previous_release},
+    cluster::{DEPLOYMENT, HAPROXY_PLUGIN, INGRESS, POD, SECRET, TestEnv, built_images, previous_release},
     exclusive, get, ingress, within,
 };
 use serde_json::{Value, json};
@@ -101,6 +101,7 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
         second.set_paused(&release, true).await?;
         if version == Version::Current {
             upgrade(&release, &json!({})).await?;
+            check_plugin_timeout(&release).await?;
         } else {
             release.helm(&["rollback", "haptic", "1"])?;
         }
@@ -159,6 +160,14 @@ fn previous_chart(name: &str) -> String {
 async fn upgrade(release: &Release, values: &Value) -> Result<()> {
     install_crds(&release.helm, &release.env, &chart("haptic-crds")).await?;
     release.apply(&chart("haptic"), values)
+}
+
+/// Checks that the default plugin has lost the 100 ms that the previous CRD filled in.
+async fn check_plugin_timeout(release: &Release) -> Result<()> {
+    let env = &release.env;
+    let plugin = env.objects.get(HAPROXY_PLUGIN, env.system(), "error-file").await?;
+    ensure!(plugin["spec"]["limits"]["timeout"] == "10s", "{plugin:#}");
+    Ok(())
 }
 
 /// Checks that the running controllers accept the configuration and deploy changes to the running pods.

@@ -525,6 +525,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: haptic-0.7.0
 spec:
+  limits:
+    timeout: 10s
   module:
     builtin:
       name: error-file
