@@ -15,6 +15,7 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Loaded, Prepared},
     output::{self, OutputOption},
 };
+use haptic_config::ConfigObjects;
 use haptic_kubernetes::ClusterAccess;
 use haptic_model::{CONFIG_PATH, Finding, FindingCode, MinorVersion, translation};
 use haptic_pipeline::{
@@ -23,7 +24,7 @@ use haptic_pipeline::{
     load_gate,
 };
 use haptic_render::LastGood;
-use haptic_store::Scan;
+use haptic_store::{RawChange, Scan};
 use serde::Serialize;
 
 use crate::preflight::{
@@ -45,8 +46,8 @@ use crate::preflight::{
 /// without them is an error.
 ///
 /// To use a dump instead, pass `--resources DIR` with the output of
-/// `kubectl get ingresses,ingressclasses,namespaces,services,endpointslices,secrets -A -o yaml`. Before an upgrade, also
-/// dump `haproxytemplateconfigs` and `pods`.
+/// `kubectl get ingresses,ingressclasses,namespaces,services,endpointslices,secrets,configmaps -A -o yaml`. Before an
+/// upgrade, also dump `haproxytemplateconfigs`, `routepolicies` and `pods`.
 ///
 /// Exit codes: 0 = every object would be served, 1 = the configuration would be rejected or an object skipped, 2 = the
 /// command could not run.
@@ -108,8 +109,10 @@ struct OutputSize {
 
 impl PreflightOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let (objects, warnings) = self.manifests.read()?;
-        let mut candidate = objects
+        let release = self.manifests.scan()?;
+        let classes = classes(&release);
+        let warnings = release.findings;
+        let mut candidate = ConfigObjects::select(release.objects.values().cloned())
             .candidate()
             .map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
         candidate.templates.write_access.installation.standalone = false;
@@ -159,6 +162,7 @@ impl PreflightOptions {
                 installation: Installation::from_dump(loaded.objects_for(&prepared).all(), &upgrade),
             }
         };
+        prepared.store.sync(&classes);
 
         let mut reports = Vec::new();
         let (size, findings) = if inventory.unreadable.is_empty() {
@@ -204,6 +208,17 @@ impl PreflightOptions {
         offline::print_findings(&findings);
         Ok(failure::exit_code(&findings, valid))
     }
+}
+
+/// Returns the classes that the release would create or change. They decide which routes it serves.
+fn classes(release: &Scan) -> Vec<RawChange> {
+    release
+        .objects
+        .values()
+        .filter(|object| matches!(&*object.kind, "IngressClass" | "GatewayClass"))
+        .cloned()
+        .map(RawChange::Upsert)
+        .collect()
 }
 
 /// Renders the store's objects, and runs every validator and `haproxy -c`.

@@ -74,13 +74,19 @@ pub fn is_unopened(finding: &Finding) -> bool {
 // === impl ConfigManifests ===
 
 impl ConfigManifests {
-    /// Returns the objects and the warnings. Fails if any manifest is invalid or unreadable, because output based on the
-    /// rest could be incomplete.
+    /// Returns the configuration's objects and the warnings.
     pub fn read(self) -> anyhow::Result<(ConfigObjects, Vec<Finding>)> {
+        let scan = self.scan()?;
+        Ok((ConfigObjects::select(scan.objects.values().cloned()), scan.findings))
+    }
+
+    /// Reads the objects of all kinds. Fails if any manifest is invalid or unreadable, because output based on the rest
+    /// could be incomplete.
+    pub fn scan(self) -> anyhow::Result<Scan> {
         let scan = scan(&[self.paths, self.files, self.dirs].concat())?;
         if failure::has_errors(&scan.findings) {
             return Err(NegativeResult::from(scan.findings).into());
         }
-        Ok((ConfigObjects::select(scan.objects.values().cloned()), scan.findings))
+        Ok(scan)
     }
 }

@@ -175,6 +175,32 @@ async fn preflight_checks_a_configuration_against_a_resource_dump() -> Result<()
 
 #[tokio::test]
 #[ignore = "make test"]
+async fn preflight_checks_the_routes_of_the_classes_in_the_release() -> Result<()> {
+    let shop = Shop::open().await?;
+    shop.use_bundled_libraries()?;
+    let release = shop.manifests().join("common").to_string_lossy().into_owned();
+    let dump = shop.manifests().join("dump.yaml");
+    let ingress = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: typo, namespace: shop}, \
+        spec: {ingressClassName: haptic, rules: [{host: SHOP.localhost, \
+        http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}";
+    let outdated_class = "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: haptic}, \
+        spec: {controller: example.com/other}}";
+
+    for objects in [ingress.to_owned(), format!("{ingress}\n---\n{outdated_class}")] {
+        fs::write(&dump, objects)?;
+        let report = haptic(&["preflight", &release, "--resources", &dump.to_string_lossy()])?;
+        ensure!(
+            report.code == 1 && report.out.contains("1 units skipped") && report.err.contains("Ingress shop/typo"),
+            "{}{}",
+            report.out,
+            report.err
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "make test"]
 async fn preflight_lists_the_servers_that_the_system_verifies() -> Result<()> {
     let shop = Shop::open().await?;
     let service = "{apiVersion: v1, kind: Service, metadata: {name: vendor, namespace: shop}, \
