@@ -1,13 +1,16 @@
 //! The server that a pod uses, among several real ones.
 
-use std::{fs, net::TcpListener, path::PathBuf, process::Stdio, time::Duration};
+use std::{fs, mem, net::Ipv4Addr, path::PathBuf, process::Stdio, time::Duration};
 
 use haptic_request_api::state::StateOperation;
 use haptic_request_checks::store::{Store, StoreSettings};
 use prometheus_client::registry::Registry;
 use rcgen::{CertificateParams, DnType, KeyPair};
 use redis::{Client, FromRedisValue};
-use tokio::process::{Child, Command};
+use tokio::{
+    net::TcpSocket,
+    process::{Child, Command},
+};
 
 use crate::eventually;
 
@@ -72,11 +75,11 @@ async fn a_pod_skips_a_sentinel_that_names_a_writable_replica() {
 #[ignore = "make test-proxy, core"]
 async fn a_cluster_that_announces_addresses_is_verified_against_the_name_in_the_url() {
     let mut node = Server::new();
-    let tls_port = free_port();
+    let tls_port = reserve_port();
     let tls = node.tls_settings(tls_port, "localhost");
     let cluster = format!(
         "cluster-enabled yes\ncluster-announce-ip 127.0.0.1\ntls-cluster yes\ncluster-port {}",
-        free_port()
+        reserve_port()
     );
     node.start(&format!("{tls}\n{cluster}"), &[]).await;
     node.run::<()>("CLUSTER ADDSLOTSRANGE 0 16383").await.unwrap();
@@ -90,9 +93,9 @@ async fn a_cluster_that_announces_addresses_is_verified_against_the_name_in_the_
 async fn a_sentinels_primary_needs_the_name_in_the_url_or_its_address() {
     for (name, is_accepted) in [("localhost", true), ("127.0.0.1", true), ("other.example", false)] {
         let [mut primary, mut sentinel] = [(); 2].map(|()| Server::new());
-        let primary_port = free_port();
+        let primary_port = reserve_port();
         primary.start(&primary.tls_settings(primary_port, name), &[]).await;
-        let sentinel_port = free_port();
+        let sentinel_port = reserve_port();
         let tls = sentinel.tls_settings(sentinel_port, "localhost");
         let monitor = format!("{tls}\nsentinel monitor main 127.0.0.1 {primary_port} 1");
         sentinel.start(&monitor, &["--sentinel"]).await;
@@ -106,8 +109,16 @@ async fn a_sentinels_primary_needs_the_name_in_the_url_or_its_address() {
     }
 }
 
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+/// Reserves a port until the tests end, so that the kernel gives it to no other socket before its server starts.
+///
+/// The socket never listens, so connections are refused until then. With `SO_REUSEADDR`, the server can still bind it.
+fn reserve_port() -> u16 {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    mem::forget(socket);
+    port
 }
 
 /// Returns a store at `localhost` that trusts the certificates of `servers`.
@@ -142,7 +153,7 @@ fn store_at(servers: &[&Server]) -> Store {
 
 impl Server {
     fn new() -> Self {
-        let port = free_port();
+        let port = reserve_port();
         let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("store-{port}"));
         fs::create_dir_all(&directory).unwrap();
         Self {
@@ -177,7 +188,7 @@ impl Server {
     async fn start(&mut self, settings: &str, arguments: &[&str]) {
         fs::write(
             self.directory.join("server.conf"),
-            format!("bind 127.0.0.1\nport {}\n{settings}\n", self.port),
+            format!("bind 127.0.0.1\nport {}\nlogfile server.log\n{settings}\n", self.port),
         )
         .unwrap();
         let spawn = |program| {
@@ -187,7 +198,14 @@ impl Server {
         };
         let process = spawn("valkey-server").or_else(|_| spawn("redis-server"));
         self.process = Some(process.expect("install valkey-server or redis-server"));
-        eventually(async || self.run::<()>("PING").await).await;
+        eventually(async || {
+            if let Some(status) = self.process.as_mut()?.try_wait().unwrap() {
+                let log = fs::read_to_string(self.directory.join("server.log")).unwrap_or_default();
+                panic!("the server on port {} ended with {status}:\n{log}", self.port);
+            }
+            self.run::<()>("PING").await
+        })
+        .await;
     }
 
     /// Sends one command for each line, all at once.
